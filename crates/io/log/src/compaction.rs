@@ -10,12 +10,14 @@ mod dirty;
 mod filter;
 mod key_map;
 mod pass;
+mod skip;
 mod transactions;
 mod writer;
 
 use strom_types::{ExpiryHold, Offset, TopicIdPartition, WallMs};
 use thiserror::Error;
 
+pub use self::skip::{SkipError, skip_damage};
 use crate::error::LogError;
 
 /// A topic's settings, under Kafka's names.

@@ -33,7 +33,7 @@ mod walk;
 
 pub use compaction::{
     CompactionConfig, CompactionControl, CompactionError, CompactionMemory, CompactionStats, CompactionTerms,
-    Dirtiness,
+    Dirtiness, SkipError, skip_damage,
 };
 pub use config::{
     AppendInfo, FollowerAppend, LeaderAppend, LogConfig, LogDirConfig, ReadChunk, SyncMode, TailChunk,

@@ -26,6 +26,7 @@ mod repair;
 mod replica;
 mod retention;
 mod scrub;
+mod skip_damage;
 mod support;
 mod threads;
 mod tiered;

@@ -111,7 +111,7 @@ impl Log {
 impl LogState {
     /// Complete segments that are synced and lie wholly below `below`. Leaves out segments that a replay of the
     /// write-ahead log could still write to, and those before the log start, which are about to be removed.
-    fn cleanable(&self, below: Offset, wal: &Wal<Log>) -> CleanableSegments {
+    pub(super) fn cleanable(&self, below: Offset, wal: &Wal<Log>) -> CleanableSegments {
         let start = self.offsets.start;
         let followed = self.segments.iter().zip(self.segments.iter().skip(1));
         let sources = followed

@@ -50,15 +50,7 @@ impl Log {
         let Some(cleanable) = CleanableSegments::of(self, terms)? else {
             return Ok(CompactionStats::default());
         };
-        let pass = Pass {
-            log: self,
-            control,
-            generation: cleanable.generation,
-            io_bytes: memory.io_bytes.max(IO_BYTES_MIN),
-            has_readers: self.state.lock().reads.from_files.are_recent(Instant::now()),
-            bytes_read: Cell::new(0),
-            bytes_written: Cell::new(0),
-        };
+        let pass = Pass::new(self, control, cleanable.generation, memory.io_bytes);
         let mut leftovers = TemporaryFiles { of: Some(self) };
         let end = pass.run(&cleanable, terms, memory)?;
         leftovers.of = None;
@@ -83,8 +75,8 @@ impl Log {
 }
 
 /// Removes the temporary files of an unfinished pass, even after a panic.
-struct TemporaryFiles<'a> {
-    of: Option<&'a Log>,
+pub(super) struct TemporaryFiles<'a> {
+    pub(super) of: Option<&'a Log>,
 }
 
 impl Drop for TemporaryFiles<'_> {
@@ -95,7 +87,24 @@ impl Drop for TemporaryFiles<'_> {
     }
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    pub(super) fn new(
+        log: &'a Log,
+        control: &'a dyn CompactionControl,
+        generation: u64,
+        io_bytes: usize,
+    ) -> Self {
+        Pass {
+            log,
+            control,
+            generation,
+            io_bytes: io_bytes.max(IO_BYTES_MIN),
+            has_readers: log.state.lock().reads.from_files.are_recent(Instant::now()),
+            bytes_read: Cell::new(0),
+            bytes_written: Cell::new(0),
+        }
+    }
+
     fn run(
         &self,
         cleanable: &CleanableSegments,

@@ -13,7 +13,7 @@ use strom_records::{BatchHeader, BatchIter, HEADER_LEN};
 use strom_types::{LeaderEpoch, Offset};
 
 use self::segment_scan::{ScanBasis, SegmentScan};
-use super::{Log, LogState, Phase};
+use super::{Log, LogState, Phase, wall_now};
 use crate::batch_reader::BatchOrder;
 use crate::epoch_cache::EpochCache;
 use crate::error::LogError;
@@ -122,8 +122,40 @@ impl Log {
 impl LogRepair<'_> {
     /// Reads the whole segment with this offset from the disk. Ranges below the start of an open log are left out.
     pub fn find_damage(&self, offset: Offset) -> Result<Vec<DamagedRange>, LogError> {
+        self.scan(offset, false)
+    }
+
+    /// Like [`find_damage`](Self::find_damage), but each range ends at the next intact batch. The log must be in service.
+    pub fn find_exact_damage(&self, offset: Offset) -> Result<Vec<DamagedRange>, LogError> {
+        drop(self.log.opened()?);
+        self.scan(offset, true)
+    }
+
+    /// Whether the log has no intact batch at any of these offsets.
+    pub fn lacks(&self, offsets: &Range<Offset>) -> Result<bool, LogError> {
+        let own = self.log.opened()?.offsets;
+        let mut next = offsets.start.max(own.start);
+        while next < offsets.end.min(own.end) {
+            let ranges = self.find_exact_damage(next)?;
+            let Some(range) = ranges.iter().find(|range| range.offsets.contains(&next)) else {
+                return Ok(false);
+            };
+            next = range.offsets.end;
+        }
+        Ok(true)
+    }
+
+    /// Begins a new segment if the one at `base` is still active.
+    pub(crate) fn complete_segment(&self, base: Offset) -> Result<bool, LogError> {
+        let is_active = |state: &LogState| {
+            state.has_rollable_segment() && state.segments.last().is_some_and(|last| last.base_offset == base)
+        };
+        self.log.roll_if(is_active, wall_now())
+    }
+
+    fn scan(&self, offset: Offset, is_exact: bool) -> Result<Vec<DamagedRange>, LogError> {
         while let Some(scan) = self.begin_scan(offset)? {
-            let found = scan.ranges();
+            let found = scan.ranges(is_exact);
             let mut found =
                 found.map_err(|error| self.log.files.io_error("read", scan.offsets.start, error))?;
             let state = self.log.state.lock();

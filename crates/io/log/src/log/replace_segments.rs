@@ -199,7 +199,7 @@ impl SegmentReplacer<'_> {
 
     /// Creates an empty file. The lock and the check are needed because the directory of a deleted log may belong to a
     /// new one.
-    fn create_own(&self, path: &Path) -> Result<Arc<dyn StorageFile>, LogError> {
+    pub(crate) fn create_own(&self, path: &Path) -> Result<Arc<dyn StorageFile>, LogError> {
         let _io = self.log.io.lock();
         self.log.files.check_open(&self.log.state.lock())?;
         let file = self.log.files.dir.storage.open(path, true);

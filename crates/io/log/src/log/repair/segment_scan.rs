@@ -54,7 +54,8 @@ struct BadBatch {
 }
 
 impl SegmentScan {
-    pub(super) fn ranges(&self) -> io::Result<Vec<DamagedRange>> {
+    /// `is_exact` leaves out the intact batches before the next index entry.
+    pub(super) fn ranges(&self, is_exact: bool) -> io::Result<Vec<DamagedRange>> {
         let end = Boundary {
             offset: self.offsets.end,
             position: self.size,
@@ -73,7 +74,10 @@ impl SegmentScan {
                     epochs, next_epoch, ..
                 } => self.search_end(&bad, epochs.epoch_at(bad.from.offset), *next_epoch)?,
             };
-            next = intact.filter(|_| ranges.len() + 1 < RANGES_MAX).unwrap_or(end);
+            next = match is_exact {
+                true => self.first_intact_batch(&bad, intact.unwrap_or(end)),
+                false => intact.filter(|_| ranges.len() + 1 < RANGES_MAX).unwrap_or(end),
+            };
             ranges.push(DamagedRange {
                 offsets: bad.from.offset..next.offset,
                 bytes: bad.from.position..next.position,
@@ -135,6 +139,18 @@ impl SegmentScan {
             false => (header.next_offset(), position + header.total_len() as u64),
         };
         Ok((Some(Boundary { offset, position }), Witness::LastEpoch(epoch)))
+    }
+
+    /// Returns `limit` if no earlier batch is intact, or if the disk cannot read the bytes.
+    fn first_intact_batch(&self, bad: &BadBatch, limit: Boundary) -> Boundary {
+        let read = |position, len| self.file.read_at(position, len);
+        match next_intact_batch(bad.position..limit.position, bad.from.offset + 1, read) {
+            Ok(Some((position, header))) if header.next_offset() <= limit.offset => Boundary {
+                offset: header.base_offset,
+                position,
+            },
+            _ => limit,
+        }
     }
 
     fn indexed_batch_after(&self, bad: &BadBatch, index: &ActiveIndex) -> io::Result<Option<Boundary>> {
