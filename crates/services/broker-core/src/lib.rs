@@ -13,6 +13,7 @@ mod expiry_clock;
 mod fetch_outbox;
 pub mod groups;
 pub mod lease;
+pub mod log_bounds;
 pub mod log_events;
 pub mod metrics;
 pub mod partition;
