@@ -15,6 +15,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("BrokerControl/ListOffsets", &[Broker, Gateway]),
     ("BrokerControl/OffsetsForLeaderEpoch", &[Gateway]),
     ("BrokerControl/DeleteRecords", &[Gateway]),
+    ("BrokerControl/SkipDamage", &[Gateway]),
     // Brokers call it before a restore, for the free space of the disks.
     ("BrokerControl/DescribeLogDirs", &[Broker, Gateway]),
     ("BrokerControl/AlterReplicaLogDirs", &[Gateway]),
@@ -65,6 +66,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("BrokerControl/CollectRestorePoint", &[Broker]),
     ("BrokerControl/AwaitRelease", &[Broker]),
     ("BrokerControl/FindManifest", &[Broker]),
+    ("BrokerControl/ConfirmLoss", &[Broker]),
     // Brokers and gateways test their links. The node at the end of a tunnel checks the caller itself.
     ("Links/Ping", &[Broker, Gateway]),
     ("Links/Tunnel", &[Broker, Gateway]),

@@ -4,6 +4,7 @@ pub mod acls;
 pub mod backup;
 pub mod cluster;
 pub mod configs;
+pub mod damage;
 mod delete_records;
 pub mod groups;
 pub mod log_dirs;

@@ -42,10 +42,10 @@ fn a_follower_copies_past_any_skipped_batch_and_finds_the_same_transactions() {
         write_and_flush(&dir);
         position += damaged.len();
         disk.rot(&folder.join(format!("{:020}.log", 0)), position - 2, 1);
-        assert!(log.repair().lacks(&(lost..lost + 1)).unwrap());
         assert!(!log.repair().lacks(&(0..END)).unwrap());
         let ranges = log.repair().find_exact_damage(0).unwrap();
-        assert_eq!(ranges[0].offsets, lost..lost + 1);
+        assert_eq!(Vec::from_iter(ranges[0].offsets.clone()), [lost]);
+        assert!(log.repair().lacks(&ranges[0].offsets).unwrap());
         assert!(matches!(
             skip_damage(&log, &ranges, END - 1),
             Err(SkipError::Busy)
@@ -61,7 +61,7 @@ fn a_follower_copies_past_any_skipped_batch_and_finds_the_same_transactions() {
         let (dir, _) = on(&disk, manual());
         let [log, copy] = [0, 1].map(|n| dir.log(id(n), "t", small()).unwrap());
         for (.., batch) in read_all(&log, END, 1) {
-            copy.append_as_follower(batch, follow(0)).unwrap();
+            copy.append_as_follower(&batch, follow(0)).unwrap();
         }
         for log in [log, copy] {
             assert_eq!(

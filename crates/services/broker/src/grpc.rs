@@ -1,6 +1,7 @@
 //! Thin adapters from gRPC to the broker, one per service.
 
 mod control;
+mod damage;
 mod groups;
 mod log_dirs;
 mod mirrors;

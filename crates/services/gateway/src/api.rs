@@ -79,6 +79,7 @@ mod share_exchange;
 mod share_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;
+mod skip_damage;
 mod streams_group_describe;
 mod streams_group_heartbeat;
 mod streams_topics;

@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Request, Response, Status};
 
-use super::{log_dirs, txn_markers};
+use super::{damage, log_dirs, txn_markers};
 use crate::tiering::RemoteLogs;
 
 /// Time limit for AwaitMetadata and AwaitRelease.
@@ -368,6 +368,21 @@ impl BrokerControl for Control {
         };
         let found = logs.find_manifest(request.into_inner()).await?;
         Ok(Response::new(v1::FindManifestReply { found }))
+    }
+
+    async fn skip_damage(&self, request: Request<v1::SkipDamageRequest>) -> Reply<v1::SkipDamageReply> {
+        let skipped = damage::skip(&self.broker, self.backup.peers(), request.get_ref()).await;
+        let ranges = skipped.map_err(|error| error.status())?;
+        Ok(Response::new(v1::SkipDamageReply { ranges }))
+    }
+
+    async fn confirm_loss(&self, request: Request<v1::ConfirmLossRequest>) -> Reply<v1::ConfirmLossReply> {
+        let request = request.into_inner();
+        let confirmed = self
+            .blocking(move |this| damage::confirm_loss(&this.broker, &request))
+            .await?;
+        confirmed.into_inner().map_err(Status::failed_precondition)?;
+        Ok(Response::new(v1::ConfirmLossReply {}))
     }
 
     async fn find_backup_topic(

@@ -109,6 +109,7 @@ rows! { SERIAL:
     SaslHandshake => sasl::handshake, anyone;
     ShareGroupDescribe => share_group_describe::start, [Describe Group, Describe Topic];
     ShareGroupHeartbeat => share_group_heartbeat::start, [Read Group, Describe Topic];
+    SkipDamage => skip_damage::start, (cluster Alter);
     StreamsGroupDescribe => streams_group_describe::start, [Describe Group, Describe Topic];
     StreamsGroupHeartbeat => streams_group_heartbeat::start, [Read Group, Describe Topic, Create Cluster, Create Topic];
     SyncGroup => sync_group::start, [Read Group];

@@ -9,6 +9,7 @@ mod elect_leader;
 mod list;
 mod offsets;
 mod restore;
+mod skip_damage;
 
 use clap::{Args, Subcommand};
 
@@ -44,6 +45,7 @@ enum TopicVerb {
     Offsets(offsets::OffsetsArgs),
     ElectLeader(elect_leader::ElectLeaderArgs),
     Restore(restore::RestoreArgs),
+    SkipDamage(skip_damage::SkipDamageArgs),
 }
 
 pub(crate) async fn run(mut args: TopicArgs, output: &mut Output) -> Result<(), Error> {
@@ -67,6 +69,7 @@ pub(crate) async fn run(mut args: TopicArgs, output: &mut Output) -> Result<(), 
         TopicVerb::Offsets(args) => offsets::run(&args, &client, output).await,
         TopicVerb::ElectLeader(args) => elect_leader::run(&args, &client, output).await,
         TopicVerb::Restore(args) => restore::run(&args, &client, output).await,
+        TopicVerb::SkipDamage(args) => skip_damage::run(&args, &client, output).await,
     };
     with_similar_name(&client, result).await
 }

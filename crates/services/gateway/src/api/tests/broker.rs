@@ -270,6 +270,21 @@ impl BrokerControl for FakeBroker {
         Err(Status::unimplemented("only brokers call it"))
     }
 
+    async fn skip_damage(
+        &self,
+        request: Request<v1::SkipDamageRequest>,
+    ) -> Result<Response<v1::SkipDamageReply>, Status> {
+        let ranges = request.into_inner().confirmed;
+        Ok(Response::new(v1::SkipDamageReply { ranges }))
+    }
+
+    async fn confirm_loss(
+        &self,
+        _: Request<v1::ConfirmLossRequest>,
+    ) -> Result<Response<v1::ConfirmLossReply>, Status> {
+        Err(Status::unimplemented("only brokers call it"))
+    }
+
     async fn find_manifest(
         &self,
         _: Request<v1::FindManifestRequest>,

@@ -76,6 +76,7 @@ pub(super) async fn cluster_wide(round: &mut Round) {
     round.api(|_| AlterMovesRequest::default()).await;
     round.api(|_| DescribeMovesRequest::default()).await;
     round.api(|_| AlterSafeModeRequest::default()).await;
+    round.api(|_| SkipDamageRequest::default()).await;
     round.api(|_| DescribeBackupRequest::default()).await;
     round.api(|_| DescribeBalancerRequest::default()).await;
     round.api(|_| DescribeHealthRequest::default()).await;

@@ -1,0 +1,183 @@
+//! Skips damaged records once every other replica has confirmed that it lacks them.
+//!
+//! Only the leader changes its log. Followers that have stopped at the damage continue. Those with the same damage find
+//! that the leader can serve these offsets again, and copy its log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_broker_core::broker::Broker;
+use strom_broker_core::partition::Partition;
+use strom_grpc_client::Peers;
+use strom_log::{DamagedRange, LogError, SkipError, skip_damage};
+use strom_metadata::{Image, SAFE_MODE_LEVEL};
+use strom_proto::convert::{partition_key, service_error, topic_id_partition};
+use strom_proto::status::to_status;
+use strom_proto::v1;
+use strom_proto::v1::broker_control_client::BrokerControlClient;
+use strom_tasks::join;
+use strom_types::{BrokerId, ErrorCode};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
+use tracing::warn;
+
+/// The other replica reads a whole segment.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// A segment that was active must first be synced, and released by the write-ahead log.
+const BUSY_MAX: Duration = Duration::from_secs(20);
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SkipRefusal {
+    #[error("This broker does not lead the partition.")]
+    NotLeader,
+    #[error("Skipping damage needs feature level 10 of strom.version.")]
+    FeatureLevel,
+    #[error("The damaged offsets have changed since they were shown. Run the command again.")]
+    Changed,
+    #[error("Broker {0} may have the records: {1}.")]
+    MayHaveCopy(BrokerId, String),
+    #[error("Cannot read the damaged segment: {0}.")]
+    Read(#[from] LogError),
+    #[error("Cannot rewrite the damaged segment: {0}.")]
+    Rewrite(#[from] SkipError),
+}
+
+impl SkipRefusal {
+    pub(super) fn status(&self) -> Status {
+        let code = match self {
+            SkipRefusal::NotLeader => ErrorCode::NotLeaderOrFollower,
+            _ => ErrorCode::InvalidRequest,
+        };
+        to_status(&service_error(code, self.to_string()))
+    }
+}
+
+fn replica(broker: &Broker, key: Option<&v1::PartitionKey>) -> Option<Arc<Partition>> {
+    let key = key?;
+    broker
+        .partitions()
+        .get(topic_id_partition(&key.topic_id, key.partition).ok()?)
+}
+
+/// Returns the damaged ranges of the first damaged segment, and skips them if the request confirms exactly these.
+pub(super) async fn skip(
+    broker: &Broker,
+    peers: &Peers,
+    request: &v1::SkipDamageRequest,
+) -> Result<Vec<v1::DamagedOffsets>, SkipRefusal> {
+    let image = broker.metadata().image();
+    if image.feature_level() < SAFE_MODE_LEVEL {
+        return Err(SkipRefusal::FeatureLevel);
+    }
+    let partition = replica(broker, request.key.as_ref()).ok_or(SkipRefusal::NotLeader)?;
+    partition
+        .admit_read(None, None)
+        .map_err(|_| SkipRefusal::NotLeader)?;
+    let (key, log) = (partition.key(), partition.log());
+    let known = broker
+        .context()
+        .damaged_logs()
+        .unrepaired()
+        .remove(&key)
+        .unwrap_or_default();
+    let first = known.iter().map(|offsets| offsets.start).min();
+    let ranges = match first {
+        Some(offset) => join(spawn_blocking(move || log.repair().find_exact_damage(offset))).await?,
+        None => Vec::new(),
+    };
+    let lost = Vec::from_iter(ranges.iter().map(|range| v1::DamagedOffsets {
+        start: range.offsets.start,
+        end: range.offsets.end,
+    }));
+    let is_dry_run = request.confirmed.is_empty();
+    if !is_dry_run && request.confirmed != lost {
+        return Err(SkipRefusal::Changed);
+    }
+    if lost.is_empty() {
+        return Ok(lost);
+    }
+    let state = image.partition(key).ok_or(SkipRefusal::NotLeader)?;
+    let others = Vec::from_iter(state.replicas.iter().copied().filter(|id| *id != broker.id()));
+    for other in others {
+        let question = v1::ConfirmLossRequest {
+            cluster_id: image.cluster_id().to_owned(),
+            broker_id: other.get(),
+            key: Some(partition_key(key)),
+            ranges: lost.clone(),
+        };
+        let confirmed = call_replica(&image, peers, question).await;
+        confirmed.map_err(|reason| SkipRefusal::MayHaveCopy(other, reason))?;
+    }
+    if !is_dry_run {
+        rewrite(&partition, &ranges).await?;
+    }
+    Ok(lost)
+}
+
+async fn call_replica(image: &Image, peers: &Peers, request: v1::ConfirmLossRequest) -> Result<(), String> {
+    let other = image
+        .broker(BrokerId(request.broker_id))
+        .filter(|other| !other.fenced);
+    let other = other.ok_or("it is down. Start it, or reassign the partition without it")?;
+    let transport = peers
+        .control(&other.endpoint)
+        .map_err(|error| error.to_string())?;
+    let mut client = BrokerControlClient::new(transport);
+    match timeout(CALL_TIMEOUT, client.confirm_loss(request)).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(status)) => Err(status.message().to_owned()),
+        Err(_) => Err("it does not answer".to_owned()),
+    }
+}
+
+async fn rewrite(partition: &Arc<Partition>, ranges: &[DamagedRange]) -> Result<(), SkipRefusal> {
+    let deadline = Instant::now() + BUSY_MAX;
+    loop {
+        partition
+            .admit_read(None, None)
+            .map_err(|_| SkipRefusal::NotLeader)?;
+        let (partition, ranges) = (partition.clone(), ranges.to_vec());
+        // It continues if the caller is gone, so it logs the loss itself.
+        let attempt = move || -> Result<(), SkipError> {
+            skip_damage(&partition.log(), &ranges, partition.high_watermark())?;
+            let offsets = Vec::from_iter(ranges.iter().map(|range| &range.offsets));
+            warn!(topic = %partition.topic(), partition = partition.key().partition, ?offsets, "skipped damaged records");
+            Ok(())
+        };
+        match join(spawn_blocking(attempt)).await {
+            Err(SkipError::Busy) if Instant::now() < deadline => sleep(RETRY_AFTER).await,
+            outcome => return outcome.map_err(SkipRefusal::Rewrite),
+        }
+    }
+}
+
+/// The error says why this broker may have some of the records. Reads from the disk.
+pub(super) fn confirm_loss(broker: &Broker, request: &v1::ConfirmLossRequest) -> Result<(), String> {
+    if request.broker_id != broker.id().get() || request.cluster_id != broker.metadata().peek().cluster_id() {
+        return Err("another broker has its address".to_owned());
+    }
+    let partition = replica(broker, request.key.as_ref()).ok_or("its replica is offline")?;
+    let mut set_aside = broker
+        .dirs()
+        .online()
+        .flat_map(|dir| dir.damaged().set_aside_logs());
+    if let Some(old) = set_aside.find(|old| old.id == partition.key()) {
+        return Err(format!("it keeps an earlier log in {}", old.path.display()));
+    }
+    let log = partition.log();
+    for &v1::DamagedOffsets { start, end } in &request.ranges {
+        if !log
+            .repair()
+            .lacks(&(start..end))
+            .map_err(|error| error.to_string())?
+        {
+            return Err(format!(
+                "its log is intact at some offsets from {start} to {}",
+                end.saturating_sub(1)
+            ));
+        }
+    }
+    Ok(())
+}
