@@ -32,9 +32,8 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
                 .symptom("Consumers and new replicas cannot get past these offsets. Other reads and all writes work.")
                 .advice(
                     "Start the other brokers of these partitions, and the repair follows by itself. If no copy is left, \
-                     restore the topic from a backup, or move the consumers past the offsets. As a last resort, run \
-                     `strom topic delete-records TOPIC:PARTITION --before-offset OFFSET` with the first offset after the \
-                     damage. This also deletes all earlier records of the partition, and cannot be undone.",
+                     restore the topic from a backup, or run `strom topic skip-damage TOPIC -p PARTITION`. It gives up the \
+                     damaged records, and cannot be undone.",
                 )
         }));
         let kept = finding(
@@ -82,6 +81,6 @@ mod tests {
             findings[0].evidence,
             ["Partition orders-0 is damaged at offsets 9 to 10."]
         );
-        assert!(findings[0].advice.contains("strom topic delete-records"));
+        assert!(findings[0].advice.contains("strom topic skip-damage"));
     }
 }
