@@ -129,7 +129,7 @@ impl DamagedLogs {
     }
 
     /// Requests a check of the segment with this offset.
-    pub(crate) fn suspect(&self, key: TopicIdPartition, offset: Offset) {
+    pub fn suspect(&self, key: TopicIdPartition, offset: Offset) {
         self.suspects.lock().insert((key, offset));
     }
 

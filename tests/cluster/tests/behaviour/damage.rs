@@ -7,6 +7,8 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::*;
 use strom_cluster::requests::*;
 use strom_cluster::until;
+use strom_kafka_codec::messages::SkipDamageRequest;
+use strom_kafka_codec::messages::skip_damage_request::ConfirmedOffsets;
 use strom_testkit::{Cluster, Wiring};
 
 const TOPIC: &str = "rotten";
@@ -141,4 +143,49 @@ async fn a_leader_found_damaged_by_a_read_is_repaired_in_place() {
     .await;
     check_all_read(&cluster).await;
     assert_eq!(wait_in_sync(&cluster, TOPIC, 3).await, preferred);
+}
+
+#[tokio::test]
+async fn damage_on_all_replicas_is_skipped_once_all_have_confirmed_it() {
+    let mut cluster = cluster_with_records().await;
+    cluster.allow_log("skipped damaged records");
+    for id in 0..3 {
+        cluster.stop(broker(id)).await;
+        corrupt(&cluster, id, |bytes| batch_at(bytes, 10) + MAGIC_AT);
+        cluster.restart(broker(id)).await;
+        wait_in_sync(&cluster, TOPIC, 3).await;
+    }
+    let leader = wait_in_sync(&cluster, TOPIC, 3).await;
+    let (follower, bootstrap) = ((leader + 1) % 3, cluster.bootstrap());
+    let request = SkipDamageRequest {
+        topic: TOPIC.into(),
+        partition: 0,
+        confirmed: vec![ConfirmedOffsets {
+            start_offset: 10,
+            end_offset: 11,
+        }],
+    };
+    cluster.stop(broker(follower)).await;
+    until("the stopped replica is the obstacle", || async {
+        let mut raw = RawClient::connect(&bootstrap).await;
+        fetch(&mut raw, TOPIC, 0, 10).await;
+        let refusal = raw.call(0, &request).await.error_message?;
+        refusal.as_str().contains("may have the records").then_some(())
+    })
+    .await;
+    cluster.restart(broker(follower)).await;
+    until("the damage is skipped", || async {
+        let mut raw = RawClient::connect(&bootstrap).await;
+        (raw.call(0, &request).await.error_code == NONE).then_some(())
+    })
+    .await;
+    let mut raw = RawClient::connect(&bootstrap).await;
+    let expected = (0..RECORDS).filter(|n| *n != 10).map(|n| (n, value(n)));
+    assert_eq!(read_all(&mut raw, TOPIC, 0, 0).await, Vec::from_iter(expected));
+    until("the follower has copied the new segment", || async {
+        let (logs, _) = directories(&cluster, follower);
+        let copy = std::fs::read(segment(logs.first()?)).ok()?;
+        copy.starts_with(&stored(&cluster, leader)).then_some(())
+    })
+    .await;
 }

@@ -10,7 +10,7 @@ use strom_records::{Batch, BatchHeader, ControlMarker, HEADER_LEN, MarkerKind, e
 use strom_types::{LeaderEpoch, Offset};
 use thiserror::Error;
 
-use self::markers::{Markers, place_markers};
+use self::markers::{StandInMarkers, place_markers};
 use super::pass::{Pass, TemporaryFiles};
 use super::writer::SegmentWriter;
 use super::{CompactionControl, CompactionError};
@@ -173,7 +173,7 @@ impl SegmentRewrite<'_> {
     }
 
     /// `intact` are the bytes that follow the `lost` offsets.
-    fn markers(&self, lost: &Range<Offset>, intact: Range<u64>) -> Result<Markers, SkipError> {
+    fn markers(&self, lost: &Range<Offset>, intact: Range<u64>) -> Result<StandInMarkers, SkipError> {
         let (mut open, mut next) = (self.producers.states(), BTreeMap::new());
         open.retain(|producer| producer.txn_start_offset >= 0);
         if !open.is_empty() {
@@ -188,7 +188,7 @@ impl SegmentRewrite<'_> {
     }
 
     /// A batch begins with each leader epoch, so that followers derive the same epochs.
-    fn fill(&mut self, lost: &Range<Offset>, markers: &Markers) -> Result<(), SkipError> {
+    fn fill(&mut self, lost: &Range<Offset>, markers: &StandInMarkers) -> Result<(), SkipError> {
         // Without its marker, an entry would hide the producer's later records from consumers.
         self.aborted.retain(|txn| {
             !lost.contains(&txn.last_offset)

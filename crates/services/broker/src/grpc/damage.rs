@@ -178,6 +178,8 @@ pub(super) fn confirm_loss(broker: &Broker, request: &v1::ConfirmLossRequest) ->
                 end.saturating_sub(1)
             ));
         }
+        // A follower replaces its log only if it knows of its own damage.
+        broker.context().damaged_logs().suspect(partition.key(), start);
     }
     Ok(())
 }

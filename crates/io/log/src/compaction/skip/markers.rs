@@ -11,7 +11,7 @@ use strom_types::{Offset, ProducerId};
 
 use crate::producers::{AbortedTransaction, ProducerState};
 
-pub(super) type Markers = BTreeMap<Offset, (ProducerState, MarkerKind)>;
+pub(super) type StandInMarkers = BTreeMap<Offset, (ProducerState, MarkerKind)>;
 
 /// `open` are the producers with a transaction at the start of `lost`. `next` has the first intact marker of some
 /// producers after it. `None` if the range has too few offsets for the markers.
@@ -20,8 +20,8 @@ pub(super) fn place_markers(
     open: &[ProducerState],
     aborted: &[AbortedTransaction],
     next: &BTreeMap<ProducerId, MarkerKind>,
-) -> Option<Markers> {
-    let (mut markers, mut commits) = (Markers::new(), Vec::new());
+) -> Option<StandInMarkers> {
+    let (mut markers, mut commits) = (StandInMarkers::new(), Vec::new());
     for producer in open {
         let id = producer.producer_id;
         let own = aborted
