@@ -1,4 +1,4 @@
-//! Drains: moves all replicas off a broker, in rounds.
+//! Drains: moves all replicas off a broker, and remembers the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,10 +7,12 @@ use std::time::Duration;
 use serde::Serialize;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_locks::Mutex;
-use strom_operations::reassign::{Obstacle, Plan, cordon, drain, next_round_size, start_moves, survey};
+use strom_operations::reassign::{
+    BrokerDrain, DrainState, Obstacle, Plan, cancel_requests, cordon, move_requests,
+};
 use strom_tasks::Shutdown;
 use strom_types::ErrorCode;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Maximum number of partitions that a response lists.
 pub(crate) const LISTED_MAX: usize = 500;
@@ -62,6 +64,18 @@ pub(crate) struct Drain {
     running: bool,
 }
 
+impl Drain {
+    fn update(&mut self, state: &DrainState) {
+        self.left = state.moving + state.waiting + state.stuck;
+        self.total = self.total.max(self.left);
+        let reasons = state.reasons.iter().take(LISTED_MAX);
+        self.stuck = reasons
+            .map(|(key, reason)| StuckPartition::new(key, reason.as_str()))
+            .collect();
+        self.error = None;
+    }
+}
+
 type Shared = Arc<Mutex<BTreeMap<i32, (Drain, Shutdown)>>>;
 
 /// Drains by broker. Ended drains stay in the list, so that users see their result.
@@ -69,8 +83,23 @@ type Shared = Arc<Mutex<BTreeMap<i32, (Drain, Shutdown)>>>;
 pub(crate) struct Drains(Shared);
 
 impl Drains {
-    pub(crate) fn list(&self) -> Vec<Drain> {
-        self.0.lock().values().map(|(drain, _)| drain.clone()).collect()
+    /// Includes the controller's drains that another tool has begun.
+    pub(crate) async fn list(&self, client: &Client) -> Vec<Drain> {
+        // The moves are still shown while there is no active controller.
+        let requests = timeout(POLL_INTERVAL, move_requests(client)).await;
+        let requests = requests.ok().and_then(Result::ok).unwrap_or_default();
+        let mut all: BTreeMap<i32, Drain> = self
+            .0
+            .lock()
+            .iter()
+            .map(|(id, (drain, _))| (*id, drain.clone()))
+            .collect();
+        for broker in requests.draining.iter().copied().filter(|_| requests.is_planned) {
+            let drain = all.entry(broker).or_default();
+            (drain.broker, drain.running) = (broker, true);
+            drain.update(&DrainState::of(&requests, &BTreeSet::from([broker])));
+        }
+        all.into_values().collect()
     }
 
     /// Cordons the broker and starts to move its replicas away. The drain uses the rights of the user who started it,
@@ -79,12 +108,16 @@ impl Drains {
         &self,
         client: &Client,
         broker: i32,
+        total: usize,
         shutdown: &Shutdown,
     ) -> Result<(), KafkaError> {
         cordon(client, broker).await?;
+        let steps = BrokerDrain::begin(client, BTreeSet::from([broker]), None).await?;
         let stop = shutdown.child();
         let begun = Drain {
             broker,
+            total,
+            left: total,
             running: true,
             ..Drain::default()
         };
@@ -92,64 +125,60 @@ impl Drains {
             before.trigger("a newer drain of this broker has begun");
         }
         let (client, shared) = (client.with_own_connections(TIMEOUT), Arc::clone(&self.0));
-        tokio::spawn(run_until(client, broker, shared, stop));
+        tokio::spawn(run_until(client, broker, steps, shared, stop));
         Ok(())
     }
 
-    pub(crate) fn end_all(&self) {
+    pub(crate) async fn end_all(&self, client: &Client) -> Result<(), KafkaError> {
+        cancel_requests(client, None).await?;
         for (drain, stop) in self.0.lock().values_mut() {
             stop.trigger("cancelled");
             drain.running = false;
         }
+        Ok(())
     }
 }
 
-async fn run_until(client: Client, broker: i32, shared: Shared, stop: Shutdown) {
+async fn run_until(client: Client, broker: i32, steps: BrokerDrain, shared: Shared, stop: Shutdown) {
     tokio::select! {
-        () = run(&client, broker, &shared) => {}
+        () = run(&client, broker, steps, &shared) => {}
         () = stop.cancelled() => {}
     }
 }
 
-async fn run(client: &Client, broker: i32, shared: &Shared) {
-    loop {
-        let result = step(client, broker).await;
-        if let Some((drain, _)) = shared.lock().get_mut(&broker) {
-            match result {
-                Ok((left, stuck)) => {
-                    drain.total = drain.total.max(left);
-                    drain.left = left;
-                    drain.running = left > stuck.len();
-                    drain.stuck = stuck;
-                    drain.error = None;
+async fn run(client: &Client, broker: i32, mut steps: BrokerDrain, shared: &Shared) {
+    let last = loop {
+        match steps.step(client).await {
+            // The controller continues with stuck partitions as soon as they can move.
+            Ok(Some(state))
+                if state.moving + state.waiting > 0 || (state.stuck > 0 && steps.is_in_controller()) =>
+            {
+                change(shared, broker, |drain| drain.update(&state))
+            }
+            Ok(Some(state)) => break Ok(state),
+            Ok(None) => {}
+            Err(error) => match error.code() {
+                Some(ErrorCode::SaslAuthenticationFailed | ErrorCode::NoReassignmentInProgress) => {
+                    break Err(error);
                 }
                 // Other errors may be temporary, so the drain continues.
-                Err(error) => {
-                    drain.running = error.code() != Some(ErrorCode::SaslAuthenticationFailed);
-                    drain.error = Some(error.to_string());
-                }
-            }
-            if !drain.running {
-                return;
-            }
+                _ => change(shared, broker, |drain| drain.error = Some(error.to_string())),
+            },
         }
         sleep(POLL_INTERVAL).await;
-    }
+    };
+    let failures = steps.end(client).await.unwrap_or_else(|error| vec![error]);
+    change(shared, broker, |drain| {
+        drain.running = false;
+        match failures.into_iter().next().map_or(last, Err) {
+            Ok(state) => drain.update(&state),
+            Err(error) => drain.error = Some(error.to_string()),
+        }
+    });
 }
 
-/// Starts the next round if it is due. Returns how many partitions are left on the broker, and those that
-/// cannot be moved.
-async fn step(client: &Client, broker: i32) -> Result<(usize, Vec<StuckPartition>), KafkaError> {
-    let leaving = BTreeSet::from([broker]);
-    let found = survey(client, &leaving).await?;
-    let plan = drain(&found.brokers, &found.partitions);
-    let moving = found.leaving(&leaving, &plan).len();
-    let next: Vec<_> = plan.moves.iter().take(next_round_size(moving)).cloned().collect();
-    if let Some(error) = start_moves(client, &next).await?.into_values().next() {
-        return Err(error);
+fn change(shared: &Shared, broker: i32, apply: impl FnOnce(&mut Drain)) {
+    if let Some((drain, _)) = shared.lock().get_mut(&broker) {
+        apply(drain);
     }
-    Ok((
-        moving + plan.moves.len() + plan.stuck.len(),
-        StuckPartition::all_of(&plan),
-    ))
 }

@@ -1,11 +1,17 @@
-//! Plans that move replicas to drain or rebalance brokers.
+//! Drains and rebalances brokers: through the controller from feature level 10 on, and otherwise in rounds.
 
+mod broker_drain;
 mod cordon;
+mod requests;
 mod rounds;
 mod survey;
+mod throttle;
 
 pub use strom_replica_planner::{Broker, Move, Obstacle, Partition, Plan, drain, rebalance};
 
+pub use self::broker_drain::{BrokerDrain, DrainState, stuck_reasons};
 pub use self::cordon::{CORDONED, cordon, uncordon};
-pub use self::rounds::{ROUND, next_round_size, start_moves};
+pub use self::requests::{cancel_requests, move_requests, request_rebalance};
+pub use self::rounds::Rounds;
 pub use self::survey::{Survey, survey};
+pub use self::throttle::Throttle;

@@ -6,7 +6,9 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::{broker, reassign, reassigning};
 use strom_cluster::requests::*;
 use strom_cluster::{librdkafka, until};
-use strom_kafka_codec::messages::{DescribeBalancerRequest, DescribeBalancerResponse};
+use strom_kafka_codec::messages::{
+    AlterMovesRequest, DescribeBalancerRequest, DescribeBalancerResponse, DescribeMovesRequest,
+};
 use strom_testkit::{Cluster, ClusterBuilder, Member, Wiring};
 
 const PARTITIONS: i32 = 12;
@@ -111,6 +113,33 @@ async fn a_new_broker_gets_replicas_once_the_balancer_is_on() {
     configure(&cluster, MODE, "full").await;
     wait_for_replicas(&cluster, [9; 4]).await;
     check(&cluster, load, PARTITIONS).await;
+}
+
+#[tokio::test]
+async fn the_controller_drains_a_broker_without_waiting_for_the_balancer() {
+    let cluster = Cluster::builder()
+        .wiring(Wiring::Grpc)
+        .brokers(4)
+        .setting("default.replication.factor", "3")
+        .setting("strom.internal.balancer.interval.ms", "3600000")
+        .setting("strom.balancer.disk.percent", "100")
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "t", PARTITIONS, &[]).await;
+    let drain = AlterMovesRequest {
+        brokers: vec![0],
+        bytes_per_second: 1 << 20,
+        ..Default::default()
+    };
+    assert_eq!(raw.call(0, &drain).await.error_code, NONE);
+    wait_for_replicas(&cluster, [0, 12, 12, 12]).await;
+    until("the drain and its throttle have ended", || async {
+        let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+        let moves = raw.call(0, &DescribeMovesRequest::default()).await;
+        (moves.error_code == NONE && moves.draining.is_empty() && moves.bytes_per_second == 0).then_some(())
+    })
+    .await;
 }
 
 /// Returns a cluster with a large partition, its replicas, and the broker without one.

@@ -2,6 +2,7 @@
 
 mod balancer;
 mod eligible_leaders;
+mod moves;
 mod quorum;
 mod safe_mode;
 mod supported_level;
@@ -12,6 +13,7 @@ use crate::{Client, Deadline, KafkaError, Target};
 
 pub use self::balancer::{BalancerObstacle, BalancerStatus, describe_balancer};
 pub use self::eligible_leaders::eligible_leaders;
+pub use self::moves::{alter_moves, describe_moves, has_controller_moves};
 pub use self::quorum::{METADATA_TOPIC, describe, describe_quorum, state_of};
 pub use self::safe_mode::alter_safe_mode;
 pub use self::supported_level::supports_level;

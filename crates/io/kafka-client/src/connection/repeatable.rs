@@ -20,6 +20,7 @@ pub(crate) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::DescribeBalancer
             | ApiKey::DescribeCluster
             | ApiKey::DescribeHealth
+            | ApiKey::DescribeMoves
             | ApiKey::DescribeQuorum
             | ApiKey::DescribeSchemaRegistry
             | ApiKey::DescribeLogDirs

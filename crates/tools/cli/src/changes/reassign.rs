@@ -1,10 +1,8 @@
 //! Moves replicas between brokers, for `strom broker drain` and `strom cluster rebalance`.
 
 mod planned;
-mod rounds;
-mod throttle;
+mod waiting;
 
 pub(crate) use self::planned::{PlannedMove, confirm_moves};
-pub(crate) use self::rounds::{End, Rounds};
-pub(crate) use self::throttle::Throttle;
-pub(crate) use strom_operations::reassign::{Move, Obstacle, Plan, ROUND, Survey, drain, rebalance, survey};
+pub(crate) use self::waiting::MoveWait;
+pub(crate) use strom_operations::reassign::{Move, Plan, Rounds, Survey, Throttle, drain, rebalance, survey};

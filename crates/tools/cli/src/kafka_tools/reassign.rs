@@ -242,8 +242,9 @@ impl Reassign {
         );
         if let Ok(rate @ 1..) = usize::try_from(self.throttle) {
             let mut throttle = Throttle::begin(client, known, rate).await?;
-            let topics = wanted.partitions.iter().map(|partition| partition.topic.as_str());
-            throttle.cover(client, topics).await?;
+            for partition in &wanted.partitions {
+                throttle.cover(client, partition.topic.as_str()).await?;
+            }
             text += "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.\n";
             text += &format!("The inter-broker throttle limit was set to {rate} B/s\n");
         }

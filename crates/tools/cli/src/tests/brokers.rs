@@ -416,3 +416,11 @@ async fn brokers_are_cordoned_by_id_or_range() {
         ]
     );
 }
+
+#[tokio::test]
+async fn the_moves_of_a_drain_are_listed() {
+    let (broker, _) = start(FakeCluster::of(4, &[&[3, 0]])).await;
+    strom(&broker.address, "broker drain 3", "").await;
+    let listed = strom(&broker.address, "cluster moves list", "").await;
+    assert!(listed.out.contains("orders-0"), "{}{}", listed.out, listed.err);
+}

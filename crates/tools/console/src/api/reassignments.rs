@@ -37,6 +37,7 @@ struct ReassigningPartition {
 pub(super) async fn list(State(app): State<Arc<App>>, user: User) -> Result<Json<Reassignments>, ApiError> {
     let client = &user.session.client;
     let under_way = client.reassignments().await?;
+    let drains = app.drains.list(client).await;
     let partitions_total = under_way.len();
     let shown: Vec<(TopicPartition, Reassignment)> = under_way.into_iter().take(LISTED_MAX).collect();
     let mut names: Vec<String> = shown.iter().map(|(key, _)| key.topic.to_string()).collect();
@@ -73,7 +74,7 @@ pub(super) async fn list(State(app): State<Arc<App>>, user: User) -> Result<Json
     Ok(Json(Reassignments {
         partitions: partitions.collect(),
         partitions_total,
-        drains: app.drains.list(),
+        drains,
     }))
 }
 
@@ -129,8 +130,13 @@ pub(super) async fn begin(
     let plan = plan(client, &wanted).await?;
     let mut stuck = StuckPartition::all_of(&plan);
     if wanted.execute {
+        let total = plan.moves.len() + plan.stuck.len();
         match wanted.partitions {
-            None => app.drains.begin(client, wanted.broker, &app.shutdown).await?,
+            None => {
+                app.drains
+                    .begin(client, wanted.broker, total, &app.shutdown)
+                    .await?
+            }
             Some(_) => stuck.extend(execute(client, &plan.moves).await?),
         }
     }
@@ -209,13 +215,13 @@ pub(super) async fn cancel(
     Editor(session): Editor,
     Input(wanted): Input<CancelRequest>,
 ) -> Result<Json<CancelResult>, ApiError> {
-    let under_way = session.client.reassignments().await?;
     let chosen: Option<BTreeSet<TopicPartition>> = wanted
         .partitions
         .map(|keys| keys.iter().map(TopicPartition::from).collect());
     if chosen.is_none() {
-        app.drains.end_all();
+        app.drains.end_all(&session.client).await?;
     }
+    let under_way = session.client.reassignments().await?;
     let keys = under_way
         .into_keys()
         .filter(|key| chosen.as_ref().is_none_or(|chosen| chosen.contains(key)));

@@ -5,7 +5,13 @@ import { fact } from "./heading.js";
 import { visible } from "./text.js";
 import { h } from "./view.js";
 
-const ACTIVITIES = { repair: "Replacing lost replicas", free_space: "Freeing disk space", balance: "Balancing" };
+const ACTIVITIES = {
+  repair: "Replacing lost replicas",
+  free_space: "Freeing disk space",
+  drain: "Draining brokers",
+  rebalance: "Balancing",
+  balance: "Balancing",
+};
 
 /** The obstacles that need a person are findings. The others end by themselves. */
 const isFinding = (findings, { message }) =>

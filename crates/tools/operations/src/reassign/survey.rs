@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_kafka_client::admin::cluster::describe_cluster;
+use strom_kafka_client::admin::cluster::{describe_cluster, has_controller_moves};
 use strom_kafka_client::admin::log_dirs::LOG_DIRS_TIMEOUT;
 use strom_kafka_client::admin::reassignments::Reassignment;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
@@ -19,6 +19,29 @@ pub struct Survey {
 }
 
 impl Survey {
+    /// Marks the pinned topics if the controller carries out the moves, so that a preview agrees with it.
+    pub async fn apply_pins(&mut self, client: &Client) -> Result<(), KafkaError> {
+        if !has_controller_moves(client).await? {
+            return Ok(());
+        }
+        let mut topics: Vec<String> = self
+            .partitions
+            .iter()
+            .map(|one| one.key.topic.to_string())
+            .collect();
+        topics.dedup();
+        let pins = client.topics_config(&topics, "strom.balancer.pinned").await?;
+        for partition in &mut self.partitions {
+            if pins
+                .get(&*partition.key.topic)
+                .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+            {
+                partition.mobility = Mobility::Pinned;
+            }
+        }
+        Ok(())
+    }
+
     /// The reassignments that already move replicas off these brokers and that `plan` does not change.
     pub fn leaving(&self, brokers: &BTreeSet<i32>, plan: &Plan) -> Vec<(&TopicPartition, &Reassignment)> {
         let planned: BTreeSet<&TopicPartition> = plan.moves.iter().map(|planned| &planned.key).collect();

@@ -12,7 +12,7 @@ const DESCRIBE_BALANCER_LEVEL: i16 = 9;
 pub struct BalancerStatus {
     /// `repair` or `full`.
     pub mode: String,
-    /// `repair`, `free_space` or `balance`. `None` if the balancer has no moves of its own.
+    /// `repair`, `free_space`, `drain`, `rebalance` or `balance`. `None` if the balancer has no moves of its own.
     pub rule: Option<String>,
     /// Reassignments in progress, including manual ones.
     pub moves_running: i32,

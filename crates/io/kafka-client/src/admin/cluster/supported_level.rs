@@ -6,12 +6,16 @@ use crate::{Client, Deadline, KafkaError, Target};
 
 /// A server that supports the level has its requests, at any finalized level. Other servers would close the connection.
 pub async fn supports_level(client: &Client, level: i16, subject: &str) -> Result<bool, KafkaError> {
+    let versions = api_versions(client, subject).await?;
+    let mut features = versions.supported_features.iter();
+    Ok(features.any(|one| &*one.name == "strom.version" && one.max_version >= level))
+}
+
+pub(super) async fn api_versions(client: &Client, subject: &str) -> Result<ApiVersionsResponse, KafkaError> {
     let build = |_: i16, _: Deadline| ApiVersionsRequest {
         client_software_name: "strom".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
     };
     let failure = |response: &ApiVersionsResponse| KafkaError::from_code(subject, response.error_code, None);
-    let versions = client.request_ok(Target::Any, subject, build, failure).await?;
-    let mut features = versions.supported_features.iter();
-    Ok(features.any(|one| &*one.name == "strom.version" && one.max_version >= level))
+    client.request_ok(Target::Any, subject, build, failure).await
 }

@@ -1,21 +1,19 @@
 //! `strom broker drain`: moves all replicas of brokers to other brokers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use serde::Serialize;
 use strom_operations::partition_names::counted;
-use strom_operations::reassign::{cordon, start_moves};
+use strom_operations::reassign::{BrokerDrain, DrainState, cordon, stuck_reasons};
 
 use super::{assigned, registered};
 use crate::args::node_ids::{NodeIds, Nodes, resolve};
 use crate::args::{ByteSize, Confirmation, ConnectionArgs};
 use crate::changes::outcome::report_failures;
-use crate::changes::reassign::{
-    End, Obstacle, Plan, PlannedMove, ROUND, Rounds, Throttle, confirm_moves, drain, survey,
-};
+use crate::changes::reassign::{MoveWait, PlannedMove, confirm_moves, drain, survey};
 use crate::exit::Error;
-use crate::kafka::Client;
+use crate::kafka::{Client, TopicPartition};
 use crate::output::{Block, Output, View, joined};
 
 #[derive(Args, Clone, Debug)]
@@ -47,28 +45,28 @@ pub(crate) struct DrainProgress {
     waiting: usize,
     /// Partitions that cannot move.
     stuck: Vec<StuckPartition>,
+    /// Includes those that are not listed.
+    #[serde(skip)]
+    stuck_total: usize,
 }
 
 #[derive(Debug, Serialize)]
 struct StuckPartition {
     partition: String,
-    reason: &'static str,
+    reason: String,
 }
 
 impl StuckPartition {
-    fn all_of(plan: &Plan) -> Vec<Self> {
-        let stuck = plan.stuck.iter().map(|(key, obstacle)| Self {
+    fn all_of(reasons: BTreeMap<TopicPartition, String>) -> Vec<Self> {
+        let stuck = reasons.into_iter().map(|(key, reason)| Self {
             partition: key.to_string(),
-            reason: match obstacle {
-                Obstacle::NoLeader => "has no leader to copy from: all replicas in sync are down",
-                Obstacle::NoBroker => "all brokers that accept replicas already have one",
-            },
+            reason,
         });
         stuck.collect()
     }
 
     fn table(stuck: &[Self]) -> Block {
-        let row = |stuck: &Self| vec![stuck.partition.clone(), stuck.reason.to_owned()];
+        let row = |stuck: &Self| vec![stuck.partition.clone(), stuck.reason.clone()];
         Block::table(&["STUCK", "REASON"], stuck.iter().map(row).collect())
     }
 }
@@ -122,12 +120,13 @@ impl View for DrainProgress {
 }
 
 impl DrainProgress {
-    fn new(leaving: &BTreeSet<i32>, plan: &Plan, moving: usize) -> Self {
+    fn new(leaving: &BTreeSet<i32>, state: DrainState) -> Self {
         Self {
             brokers: leaving.iter().copied().collect(),
-            moving,
-            waiting: 0,
-            stuck: StuckPartition::all_of(plan),
+            moving: state.moving,
+            waiting: state.waiting,
+            stuck_total: state.stuck,
+            stuck: StuckPartition::all_of(state.reasons),
         }
     }
 
@@ -141,7 +140,7 @@ impl DrainProgress {
 
     fn show(self, output: &mut Output) -> Result<(), Error> {
         output.show(&self)?;
-        match self.stuck.len() {
+        match self.stuck_total {
             0 => Ok(()),
             stuck => Err(Error::failed(
                 format!("{} cannot move", counted(stuck)),
@@ -167,7 +166,7 @@ pub(super) async fn run(args: &DrainArgs, output: &mut Output) -> Result<(), Err
             return output.show(&DrainPlan {
                 brokers: leaving.into_iter().collect(),
                 moves: PlannedMove::all_of(&plan),
-                stuck: StuckPartition::all_of(&plan),
+                stuck: StuckPartition::all_of(stuck_reasons(&plan)),
             });
         }
         confirm_moves(&plan, args.confirmation.yes, output)?;
@@ -178,60 +177,64 @@ pub(super) async fn run(args: &DrainArgs, output: &mut Output) -> Result<(), Err
     if !args.wait {
         return begin(&client, &leaving, output).await;
     }
-    let throttle = match args.throttle {
-        Some(rate) => Some(Throttle::begin(&client, registered, rate.0).await?),
-        None => None,
-    };
-    empty(&client, &leaving, throttle, output).await?.show(output)
+    empty(&client, &leaving, args.throttle, output)
+        .await?
+        .show(output)
 }
 
 /// Moves replicas until none is left that can move.
 pub(crate) async fn empty(
     client: &Client,
     leaving: &BTreeSet<i32>,
-    throttle: Option<Throttle>,
+    throttle: Option<ByteSize>,
     output: &mut Output,
 ) -> Result<DrainProgress, Error> {
-    let mut rounds = Rounds::new(client, throttle)?;
+    let mut running = BrokerDrain::begin(client, leaving.clone(), throttle.map(|rate| rate.0)).await?;
+    let mut wait = MoveWait::new(running.is_in_controller())?;
     let last = loop {
-        let found = survey(client, leaving).await?;
-        let plan = drain(&found.brokers, &found.partitions);
-        rounds.follow(found.leaving(leaving, &plan));
-        if plan.moves.is_empty() && rounds.is_idle() {
-            break DrainProgress::new(leaving, &plan, 0);
-        }
-        if let End::TargetDown(id) = rounds.run(plan.moves, output).await? {
+        let state = next_state(&mut running, client, &mut wait).await?;
+        if let Some(id) = state.lost_target {
             output.note(&format!(
                 "broker {id} is down; its replicas will move to other brokers"
             ));
         }
-        // Do not repeat requests that the cluster has rejected.
-        if !rounds.failures.is_empty() {
-            let failures = rounds.end().await?;
-            return report_failures(failures.len(), failures, output).map(|()| DrainProgress::default());
+        if state.moving + state.waiting == 0 {
+            break state;
         }
+        wait.show(state.moving + state.waiting, state.copied_bytes, output);
+        wait.pause().await?;
     };
-    rounds.end().await?;
-    Ok(last)
+    drop(wait);
+    let failures = running.end(client).await?;
+    report_failures(failures.len(), failures, output)?;
+    Ok(DrainProgress::new(leaving, last))
 }
 
-/// Starts one round of moves, which the cluster completes in the background.
-async fn begin(client: &Client, leaving: &BTreeSet<i32>, output: &mut Output) -> Result<(), Error> {
-    let found = survey(client, leaving).await?;
-    let plan = drain(&found.brokers, &found.partitions);
-    let moving = found.leaving(leaving, &plan).len();
-    let next: Vec<_> = plan
-        .moves
-        .iter()
-        .take(ROUND.saturating_sub(moving))
-        .cloned()
-        .collect();
-    let refused: Vec<_> = start_moves(client, &next).await?.into_values().collect();
-    let mut drained = DrainProgress::new(leaving, &plan, moving + next.len() - refused.len());
-    drained.waiting = plan.moves.len() - next.len();
-    if drained.moving + drained.waiting > 0 {
-        output.note("run this command again to see the progress and to start the next round, or add --wait");
+async fn next_state(
+    running: &mut BrokerDrain,
+    client: &Client,
+    wait: &mut MoveWait,
+) -> Result<DrainState, Error> {
+    loop {
+        if let Some(state) = running.step(client).await? {
+            return Ok(state);
+        }
+        wait.pause().await?;
     }
-    drained.show(output)?;
+}
+
+/// Starts the controller's drain, or else one round of moves.
+async fn begin(client: &Client, leaving: &BTreeSet<i32>, output: &mut Output) -> Result<(), Error> {
+    let mut running = BrokerDrain::begin(client, leaving.clone(), None).await?;
+    let mut wait = MoveWait::new(running.is_in_controller())?;
+    let state = next_state(&mut running, client, &mut wait).await?;
+    if state.moving + state.waiting > 0 {
+        output.note(match running.is_in_controller() {
+            true => "the controller continues; `strom cluster moves list` shows the progress",
+            false => "run this command again to see the progress and to start the next round, or add --wait",
+        });
+    }
+    let refused = running.end(client).await?;
+    DrainProgress::new(leaving, state).show(output)?;
     report_failures(refused.len(), refused, output)
 }

@@ -95,6 +95,7 @@ fn balancer_lines(status: &BalancerStatus) -> Vec<Block> {
     let activity = match status.rule.as_deref() {
         Some("repair") => "replacing lost replicas",
         Some("free_space") => "freeing disk space",
+        Some("drain") => "draining brokers",
         Some(_) => "balancing",
         None if status.moves_running > 0 => "other reassignments are running",
         None if status.obstacles.is_empty() => "nothing to do",

@@ -5,13 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use serde::Serialize;
 use strom_operations::partition_names::counted;
+use strom_operations::reassign::request_rebalance;
 
 use crate::args::{ByteSize, Confirmation, ConnectionArgs};
 use crate::changes::outcome::report_failures;
 use crate::changes::reassign::{
-    self, End, Plan, PlannedMove, Rounds, Survey, Throttle, confirm_moves, rebalance, survey,
+    Move, MoveWait, Plan, PlannedMove, Rounds, Survey, confirm_moves, rebalance, survey,
 };
 use crate::exit::Error;
+use crate::kafka::Client;
+use crate::kafka::admin::cluster::describe_moves;
 use crate::output::{Block, Output, View, human_bytes, or_dash};
 use crate::verbs::topic::prefer_leaders;
 
@@ -150,6 +153,7 @@ pub(super) async fn run(
     let client = connect.client();
     let none_leaving = BTreeSet::new();
     let mut found = survey(&client, &none_leaving).await?;
+    found.apply_pins(&client).await?;
     if args.dry_run {
         let plan = rebalance(&found.brokers, &found.partitions);
         return output.show(&Balance::new(&found, &plan));
@@ -159,43 +163,76 @@ pub(super) async fn run(
         args.confirmation.yes,
         output,
     )?;
-    let throttle = match args.throttle {
-        Some(rate) => {
-            let brokers = found.brokers.iter().map(|broker| broker.id).collect();
-            Some(Throttle::begin(&client, brokers, rate.0).await?)
-        }
-        None => None,
-    };
-    let mut rounds = Rounds::new(&client, throttle)?;
+    let rate = args.throttle.map(|rate| rate.0);
+    if request_rebalance(&client, rate).await? {
+        return follow_controller(&client, &found, output).await;
+    }
+    let mut rounds = Rounds::begin(&client, rate).await?;
     if !found.under_way.is_empty() {
         output.note(&format!(
             "already moving: {}; waiting for completion",
             counted(found.under_way.len())
         ));
         rounds.follow(found.under_way.iter().collect());
-        follow(&mut rounds, Vec::new(), output).await?;
+        follow(&mut rounds, &client, output).await?;
         found = survey(&client, &none_leaving).await?;
     }
     let plan = rebalance(&found.brokers, &found.partitions);
     let balance = Balance::new(&found, &plan);
     let moved: Vec<_> = plan.moves.iter().map(|planned| planned.key.clone()).collect();
-    follow(&mut rounds, plan.moves, output).await?;
-    let failures = rounds.end().await?;
+    rounds.add(plan.moves);
+    follow(&mut rounds, &client, output).await?;
+    let failures = rounds.end(&client).await?;
     prefer_leaders(&client, &moved).await?;
     output.show(&balance)?;
     report_failures(moved.len(), failures, output)
 }
 
-async fn follow(
-    rounds: &mut Rounds<'_>,
-    moves: Vec<reassign::Move>,
-    output: &mut Output,
-) -> Result<(), Error> {
-    match rounds.run(moves, output).await? {
-        End::Done => Ok(()),
-        End::TargetDown(id) => Err(Error::failed(
-            format!("broker {id} is down, and replicas are moving to it"),
-            format!("start it, or move its replicas to other brokers: `strom broker drain {id} --wait`"),
-        )),
+/// Waits for the end of the controller's rebalance, and shows what has changed.
+async fn follow_controller(client: &Client, before: &Survey, output: &mut Output) -> Result<(), Error> {
+    let mut wait = MoveWait::new(true)?;
+    let mut is_running = true;
+    while is_running {
+        let described = describe_moves(client).await?;
+        is_running = described.is_rebalancing;
+        wait.show(usize::try_from(described.moves_left).unwrap_or(0), 0, output);
+        // The last pause lets the gateways learn of the last move.
+        wait.pause().await?;
     }
+    drop(wait);
+    let after = survey(client, &BTreeSet::new()).await?.partitions;
+    let mut after: BTreeMap<_, _> = after.into_iter().map(|one| (one.key, one.replicas)).collect();
+    let moves = before.partitions.iter().filter_map(|old| {
+        let to = after.remove(&old.key).filter(|to| *to != old.replicas)?;
+        let copies = to.iter().filter(|id| !old.replicas.contains(id)).count();
+        Some(Move {
+            key: old.key.clone(),
+            from: old.replicas.clone(),
+            to,
+            bytes: old.bytes.saturating_mul(copies as u64),
+        })
+    });
+    let done = Plan {
+        moves: moves.collect(),
+        ..Plan::default()
+    };
+    let moved: Vec<_> = done.moves.iter().map(|one| one.key.clone()).collect();
+    prefer_leaders(client, &moved).await?;
+    output.show(&Balance::new(before, &done))
+}
+
+async fn follow(rounds: &mut Rounds, client: &Client, output: &mut Output) -> Result<(), Error> {
+    let mut wait = MoveWait::new(false)?;
+    while rounds.left() > 0 {
+        rounds.start_next(client).await?;
+        wait.show(rounds.left(), rounds.copied_bytes, output);
+        wait.pause().await?;
+        if let Some(id) = rounds.poll(client).await? {
+            return Err(Error::failed(
+                format!("broker {id} is down, and replicas are moving to it"),
+                format!("start it, or move its replicas to other brokers: `strom broker drain {id} --wait`"),
+            ));
+        }
+    }
+    Ok(())
 }

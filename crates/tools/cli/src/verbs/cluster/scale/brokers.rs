@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strom_operations::reassign::{CORDONED, uncordon};
+use strom_operations::reassign::{CORDONED, cancel_requests, uncordon};
 use strom_types::ErrorCode;
 
 use super::{ScaleArgs, ScaleIn, Scaling, TargetIds};
@@ -79,6 +79,7 @@ impl Scaling<'_> {
         if again.is_empty() {
             return Ok(());
         }
+        cancel_requests(self.client, Some(&again)).await?;
         let leaves = |moving: &Reassignment| moving.removing.iter().any(|id| again.contains(id));
         let moving = self.client.reassignments().await?.into_iter();
         let moving: Vec<_> = moving.filter(|(_, to)| leaves(to)).map(|(key, _)| key).collect();
@@ -118,13 +119,10 @@ impl Scaling<'_> {
             }
         }
         if self.args.scale_in == ScaleIn::Drain {
-            let all = described.iter().map(|broker| broker.broker_id).collect();
-            let throttle = match self.args.throttle {
-                Some(rate) => Some(Throttle::begin(self.client, all, rate.0).await?),
-                None => None,
-            };
             let ids = leaving.iter().copied().collect();
-            empty(self.client, &ids, throttle, output).await?.check(output)?;
+            empty(self.client, &ids, self.args.throttle, output)
+                .await?
+                .check(output)?;
         }
         for id in leaving {
             self.changed(format!("broker {id}"), "has no replicas, can be stopped");

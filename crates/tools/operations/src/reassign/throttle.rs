@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::kafka::admin::configs::{Alteration, ConfigChange, Resource};
-use crate::kafka::{Client, KafkaError};
+use strom_kafka_client::admin::configs::{Alteration, ConfigChange, Resource};
+use strom_kafka_client::{Client, KafkaError};
 
 const RATES: [&str; 2] = [
     "leader.replication.throttled.rate",
@@ -15,7 +15,7 @@ const REPLICAS: [&str; 2] = [
 ];
 
 /// A throttle that stays in force until [`Throttle::end`] removes it.
-pub(crate) struct Throttle {
+pub struct Throttle {
     brokers: BTreeSet<i32>,
     topics: BTreeSet<String>,
 }
@@ -32,7 +32,7 @@ fn delete(keys: [&str; 2]) -> Vec<Alteration> {
 
 impl Throttle {
     /// Limits what each broker sends and receives for replicas that are not in sync.
-    pub(crate) async fn begin(
+    pub async fn begin(
         client: &Client,
         brokers: BTreeSet<i32>,
         bytes_per_second: usize,
@@ -50,7 +50,7 @@ impl Throttle {
     }
 
     /// The throttle that an interrupted command has left.
-    pub(crate) async fn left_behind(client: &Client, brokers: BTreeSet<i32>) -> Result<Self, KafkaError> {
+    pub async fn left_behind(client: &Client, brokers: BTreeSet<i32>) -> Result<Self, KafkaError> {
         let all = client.all_topics().await?.into_iter().map(|topic| topic.name);
         let limited = client
             .topics_config(&all.collect::<Vec<_>>(), REPLICAS[0])
@@ -62,21 +62,15 @@ impl Throttle {
         })
     }
 
-    /// Applies the throttle to these topics.
-    pub(crate) async fn cover<'a>(
-        &mut self,
-        client: &Client,
-        topics: impl Iterator<Item = &'a str>,
-    ) -> Result<(), KafkaError> {
-        for topic in topics {
-            if self.topics.insert(topic.to_owned()) {
-                alter_topic(client, topic, set(REPLICAS, "*")).await?;
-            }
+    /// Applies the throttle to a topic.
+    pub async fn cover(&mut self, client: &Client, topic: &str) -> Result<(), KafkaError> {
+        if self.topics.insert(topic.to_owned()) {
+            alter_topic(client, topic, set(REPLICAS, "*")).await?;
         }
         Ok(())
     }
 
-    pub(crate) async fn end(self, client: &Client) -> Result<(), KafkaError> {
+    pub async fn end(self, client: &Client) -> Result<(), KafkaError> {
         for id in &self.brokers {
             client
                 .alter_configs(&Resource::broker(*id), &delete(RATES), false)
