@@ -23,6 +23,7 @@ pub(super) struct MovesArgs {
 #[derive(Subcommand, Clone, Debug)]
 enum MovesVerb {
     /// List the drains, the rebalance and the partitions that are moving
+    #[command(visible_alias = "ls")]
     List,
     /// Cancel all drains, the rebalance and all moves, or only some
     Cancel(CancelMovesArgs),
