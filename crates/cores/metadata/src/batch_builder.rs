@@ -82,7 +82,11 @@ impl MetadataBatchBuilder {
         }
     }
 
-    fn put_changed(&mut self, key: TopicIdPartition, changed: ChangedPartition) -> Result<(), ImageError> {
+    pub(crate) fn put_changed(
+        &mut self,
+        key: TopicIdPartition,
+        changed: ChangedPartition,
+    ) -> Result<(), ImageError> {
         if changed.unclean {
             self.unclean.push(key);
         }

@@ -10,6 +10,7 @@ use strom_proto::v1;
 use strom_proto::v1::bulk_partition_change_record::Event as EventCode;
 use strom_types::{BrokerId, DirectoryIndex, TopicId, TopicIdPartition};
 
+use crate::features::LOG_COMPARISON_LEVEL;
 use crate::image::{ConfigResource, DynamicConfigs, Image, ImageError, PartitionState};
 use crate::liveness::{change_among_brokers, replica_is_healthy, replica_is_online};
 use crate::partition_change::{ChangedPartition, PartitionChange};
@@ -66,7 +67,7 @@ pub(crate) enum Event {
     LeaderlessElection,
     /// Preferred leaders take over, if possible.
     PreferredElection,
-    /// Partitions without a leader elect any live replica.
+    /// Partitions without a leader elect any live replica. Only below [`LOG_COMPARISON_LEVEL`].
     UncleanElection,
 }
 
@@ -113,7 +114,7 @@ impl BulkChange {
     ) -> Option<PartitionChange> {
         let settings = || {
             let mut settings = self.defaults.with_own(own);
-            settings.unclean_election &= !image.safeguards.is_safe_mode();
+            settings.unclean_election &= image.feature_level() < LOG_COMPARISON_LEVEL;
             settings
         };
         let elect = || PartitionChange {

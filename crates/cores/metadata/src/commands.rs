@@ -16,6 +16,7 @@ mod delegation_tokens;
 mod delete_topics;
 mod demote_broker;
 mod elect_leaders;
+mod elect_uncleanly;
 mod forget_removed_topics;
 mod gateways;
 mod mirrors;
@@ -51,6 +52,7 @@ pub use change_controllers::ControllerChange;
 pub use delegation_tokens::DelegationTokenChange;
 pub use delete_topics::needs_restore_point;
 pub use demote_broker::Demotion;
+pub use elect_uncleanly::UncleanElection;
 pub use producer_ids::PRODUCER_ID_BLOCK;
 pub use setting_votes::SettingVote;
 
@@ -81,6 +83,8 @@ pub enum Command {
     CreatePartitions(v1::CreatePartitionsRequest),
     AlterConfigs(v1::AlterConfigsRequest),
     ElectLeaders(v1::ElectLeadersRequest),
+    /// The controller submits this once the replicas have reported their logs.
+    ElectUncleanly(UncleanElection),
     RegisterBroker(v1::RegisterBrokerRequest),
     UnregisterBroker(v1::UnregisterBrokerRequest),
     /// Changes a broker's state after a heartbeat, or after its session has expired.
@@ -327,6 +331,7 @@ fn dispatch(
         Command::CreatePartitions(request) => create_partitions(builder, context, &request),
         Command::AlterConfigs(request) => alter_configs::alter_configs(builder, context, &request),
         Command::ElectLeaders(request) => elect_leaders::elect_leaders(builder, context, &request),
+        Command::ElectUncleanly(election) => elect_uncleanly::elect(builder, context, &election),
         Command::RebalanceLeaders => elect_leaders::rebalance(builder),
         Command::ElectLeaderless => elect_leaders::elect_leaderless(builder, context),
         Command::RegisterBroker(request) => register_broker::register_broker(builder, context, &request),

@@ -1,5 +1,6 @@
 //! The core of the active controller: it turns queued commands into batches, and commits into replies.
 
+mod batches;
 mod cluster_clock;
 mod deletions;
 mod demotions;
@@ -17,26 +18,27 @@ mod slow_controller;
 mod stored_points;
 #[cfg(test)]
 mod tests;
+mod unclean_elections;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use strom_proto::convert::service_error;
 use strom_proto::v1;
-use strom_proto::v1::metadata_record::Record;
 use strom_types::{BrokerEpoch, BrokerId, ErrorCode, MetadataOffset, Mono, WallMs};
 
-use crate::commands::{BrokerChange, Command, Context, Outcome, evaluate};
+use crate::commands::Command;
 use crate::depositions::Depositions;
-use crate::image::{Delta, Image};
+use crate::image::Image;
 use crate::sessions::BrokerSessions;
 use deletions::PendingDeletions;
 use demotions::Demotions;
 use gateway_leases::GatewayLeases;
-use in_flight::{Entries, InFlight, Waiting, leaving};
+use in_flight::InFlight;
 use quota_shares::QuotaShares;
-use restore_points::{MetadataWork, RestorePointContext, RestorePoints};
+use restore_points::RestorePoints;
 use safeguard_records::SafeguardRecords;
 use slow_controller::SlowController;
+use unclean_elections::UncleanElections;
 
 pub use cluster_clock::CLOCK_SKEW_MS_MAX;
 pub use demotions::DemotionTimes;
@@ -68,6 +70,7 @@ pub struct ControllerCore {
     safeguards: SafeguardRecords,
     slow_controller: SlowController,
     depositions: Depositions,
+    unclean_elections: UncleanElections,
     /// Brokers whose change is queued or in flight.
     changing: BTreeSet<BrokerId>,
     /// Brokers that the batch in flight takes out of service. Heartbeats no longer extend their leases.
@@ -95,6 +98,7 @@ impl ControllerCore {
             slow_controller: SlowController::new(config.demotion, Mono(0)),
             safeguards: SafeguardRecords::new(&config),
             depositions: Depositions::default(),
+            unclean_elections: UncleanElections::default(),
             deposed: BTreeSet::new(),
             changing: BTreeSet::new(),
             leaving: BTreeSet::new(),
@@ -126,6 +130,7 @@ impl ControllerCore {
         self.slow_controller = SlowController::new(self.config.demotion, now);
         self.depositions = Depositions::from_snapshot(image.index);
         self.safeguards.restart(&image, now);
+        self.unclean_elections.restart(&image);
         self.image = image;
         self.update_shutdowns();
         self.next_rebalance = self.config.rebalance_interval.map(|interval| now + interval);
@@ -152,6 +157,7 @@ impl ControllerCore {
         let mut answers = self.fail_in_flight(&unknown);
         let not_controller = not_controller();
         let queued = self.queue.drain(..).filter_map(|queued| queued.request);
+        let queued = queued.chain(self.unclean_elections.reset());
         answers.extend(queued.map(|request| Answer {
             request,
             reply: Err(not_controller.clone()),
@@ -164,7 +170,7 @@ impl ControllerCore {
         if !self.leading {
             return Err(not_controller());
         }
-        if self.queue.len() >= self.config.queue_max {
+        if self.queue.len() + self.unclean_elections.request_count() >= self.config.queue_max {
             return Err(service_error(
                 ErrorCode::Overloaded,
                 "too many metadata changes are waiting",
@@ -173,7 +179,9 @@ impl ControllerCore {
         if let Command::RegisterBroker(registration) = &command {
             self.check_directories(registration);
         }
-        self.push(command, Some(request));
+        if let Some(command) = self.unclean_elections.intercept(&self.image, command, request) {
+            self.push(command, Some(request));
+        }
         Ok(())
     }
 
@@ -224,83 +232,9 @@ impl ControllerCore {
         self.leading && self.slow_controller.take_due(&self.image, now)
     }
 
-    /// Returns the next entry to propose, if none is in flight. It contains either the fencing of one broker, a restore
-    /// point, or all queued commands.
-    pub fn next_batch(&mut self, now: Mono, wall: WallMs) -> NextBatch {
-        let mut next = NextBatch::default();
-        if !self.leading {
-            return next;
-        }
-        self.safeguards.clock.update(&self.image, now, wall);
-        let wall = self.safeguards.clock.correct(wall);
-        if self.in_flight.is_none() && !self.restore_points.is_holding() {
-            self.in_flight = self
-                .safeguards
-                .take_due(&self.image, now)
-                .map(InFlight::of_record);
-        }
-        if self.in_flight.is_some() {
-            next.batch = self.next_entry(wall);
-            return next;
-        }
-        let restore_point = self.restore_points.advance(&RestorePointContext {
-            image: &self.image,
-            settings: &self.config.settings,
-            now,
-            wall,
-            is_awaited: self.deletions.awaits_point(),
-        });
-        next.commands = self.restore_points.take_commands();
-        match restore_point {
-            MetadataWork::Continue => {}
-            MetadataWork::Wait => return next,
-            MetadataWork::Commit(record) => {
-                self.in_flight = Some(InFlight::of_record(Record::RestorePoint(record)));
-                next.batch = self.next_entry(wall);
-                return next;
-            }
-        }
-        let mut work = Work {
-            image: self.image.clone(),
-            entries: Entries::new(self.config.entry_bytes_max),
-            waiting: Vec::new(),
-            now,
-            wall,
-        };
-        if let Some((broker, epoch)) = self.sessions.next_to_fence(&self.image, now) {
-            next.events.push(if self.shutdown_at.contains_key(&broker) {
-                CoreEvent::BrokerStopped(broker)
-            } else {
-                CoreEvent::Fencing { broker, epoch }
-            });
-            let command = Command::ChangeBroker(BrokerChange::fence(broker, epoch));
-            self.run(command, None, &mut work, &mut next);
-        } else {
-            self.complete_deletions(&mut work, &mut next);
-            self.push_due(now, &mut next);
-            self.drain_queue(&mut work, &mut next);
-        }
-        if !work.entries.is_empty() {
-            self.leaving = leaving(&self.image, &work.image);
-            let changes = Delta::between(&self.image, &work.image).leader_changes;
-            self.deposed = changes.iter().map(|change| change.from).collect();
-        }
-        self.in_flight = InFlight::begin(work.entries, work.waiting);
-        next.batch = self.next_entry(wall);
-        next
-    }
-
-    fn next_entry(&mut self, wall: WallMs) -> Option<v1::MetadataBatch> {
-        let records = self.in_flight.as_mut()?.next_entry()?;
-        Some(v1::MetadataBatch {
-            records: self.safeguards.begin_entry(records),
-            timestamp_ms: wall.0,
-            previous: self.image.position().map(Into::into),
-        })
-    }
-
     /// The entry in flight is committed at `index`. `image` has this index or a later one.
     pub fn committed(&mut self, index: MetadataOffset, image: &Image, now: Mono) -> Vec<Answer> {
+        self.unclean_elections.follow(&self.image, image);
         self.image = image.clone();
         self.depositions.record(index, self.deposed.iter().copied());
         if !self.safeguards.take_in_flight() {
@@ -376,91 +310,6 @@ impl ControllerCore {
         self.queue.push_back(QueuedCommand { command, request });
     }
 
-    fn complete_deletions(&mut self, work: &mut Work, next: &mut NextBatch) {
-        let at = RestorePointContext {
-            image: &self.image,
-            settings: &self.config.settings,
-            now: work.now,
-            wall: work.wall,
-            is_awaited: self.deletions.awaits_point(),
-        };
-        let (topics, stored) = self.deletions.due(&at, self.restore_points.stored());
-        if !topics.is_empty() {
-            self.run(Command::CompleteDeletions(topics, stored), None, work, next);
-        }
-    }
-
-    /// Queues commands that are due by time.
-    fn push_due(&mut self, now: Mono, next: &mut NextBatch) {
-        for id in self.gateways.take_expired(now) {
-            next.events.push(CoreEvent::GatewayGone(id));
-            self.push(Command::RemoveGateway(id), None);
-        }
-        for demotion in self.demotions.take_due(&self.image, now) {
-            next.events.push(CoreEvent::Demotion(demotion));
-            self.push(Command::DemoteBroker(demotion), None);
-        }
-        if self.next_rebalance.is_some_and(|due| due <= now) {
-            self.next_rebalance = self.config.rebalance_interval.map(|interval| now + interval);
-            self.push(Command::RebalanceLeaders, None);
-        }
-    }
-
-    fn drain_queue(&mut self, work: &mut Work, next: &mut NextBatch) {
-        while work.entries.bytes() < self.config.batch_bytes {
-            let Some(QueuedCommand { command, request }) = self.queue.pop_front() else {
-                return;
-            };
-            // The epoch of a registration is known only after the commit, and later commands may depend on it. A new
-            // feature level may need a lineage first.
-            let last = matches!(
-                command,
-                Command::RegisterBroker(_) | Command::FoundCluster { .. } | Command::UpdateFeatures { .. }
-            );
-            self.run(command, request, work, next);
-            if last && !work.entries.is_empty() {
-                return;
-            }
-        }
-    }
-
-    fn run(&mut self, command: Command, request: Option<RequestId>, work: &mut Work, next: &mut NextBatch) {
-        let context = Context {
-            settings: &self.config.settings,
-            sessions: &self.sessions,
-            now: work.now,
-            wall: work.wall,
-        };
-        if let Some(broker) = changed_broker(&command) {
-            self.changing.remove(&broker);
-        }
-        let Outcome {
-            records,
-            mut reply,
-            image,
-            unclean,
-        } = evaluate(command, &work.image, &context);
-        if !unclean.is_empty() {
-            next.events.push(CoreEvent::UncleanElection(unclean));
-        }
-        let added = work.entries.add(records, &work.image);
-        match added {
-            Ok(()) => work.image = image,
-            Err(too_large) => reply = Err(too_large),
-        }
-        if work.entries.is_empty() {
-            if let Ok(reply) = &mut reply {
-                reply.committed_at(self.image.index);
-            }
-            next.answers
-                .extend(request.map(|request| Answer { request, reply }));
-            return;
-        }
-        // The answer may depend on earlier records of this batch, so it waits for the commit even if the command wrote
-        // none.
-        work.waiting.push((request, reply));
-    }
-
     fn fail_in_flight(&mut self, error: &v1::ServiceError) -> Vec<Answer> {
         let waiting = self.in_flight.take().map(InFlight::into_waiting);
         waiting
@@ -473,15 +322,6 @@ impl ControllerCore {
             })
             .collect()
     }
-}
-
-/// A batch that is being built.
-struct Work {
-    image: Image,
-    entries: Entries,
-    waiting: Waiting,
-    now: Mono,
-    wall: WallMs,
 }
 
 fn changed_broker(command: &Command) -> Option<BrokerId> {

@@ -103,6 +103,9 @@ pub(crate) const POSTPONED_PARTITIONS_LEVEL: i32 = 10;
 /// The nodes' files vote on the settings for durability and deletion. Older processes would follow their own files.
 pub(crate) const CLUSTER_SETTINGS_LEVEL: i32 = 10;
 
+/// Unclean elections compare the logs. Older brokers would not report theirs, and would derive leaders from events.
+pub(crate) const LOG_COMPARISON_LEVEL: i32 = 10;
+
 /// The controller carries out drains and rebalances. Older processes cannot read their record.
 pub(crate) const MOVES_LEVEL: i32 = 10;
 

@@ -25,12 +25,13 @@ mod sessions;
 #[cfg(test)]
 mod testing;
 mod topic_settings;
+mod unclean_election;
 
 pub use balancer::{Balancer, BalancerMove, BalancerRule};
 pub use bulk_change::DemotionCause;
 pub use commands::{
     BrokerChange, Command, Context, ControllerChange, ControllerSettings, DelegationTokenChange, Demotion,
-    Outcome, PRODUCER_ID_BLOCK, Reply, SettingVote, evaluate, needs_restore_point,
+    Outcome, PRODUCER_ID_BLOCK, Reply, SettingVote, UncleanElection, evaluate, needs_restore_point,
 };
 pub use controller_core::{
     Answer, BrokerCommand, CLOCK_SKEW_MS_MAX, ControllerCore, CoreConfig, CoreEvent, DemotionTimes,
@@ -63,3 +64,4 @@ pub use sessions::BrokerSessions;
 pub use strom_java_regex::NameFilter;
 pub use strom_proto::v1;
 pub use topic_settings::BACKUP_DISABLE;
+pub use unclean_election::{ReportedLogs, describe_election};

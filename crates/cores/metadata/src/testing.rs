@@ -8,7 +8,7 @@ use strom_proto::v1::metadata_record::Record;
 use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono, TopicId, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
-use crate::commands::{Command, Context, ControllerSettings, Outcome, Reply, evaluate};
+use crate::commands::{Command, Context, ControllerSettings, Outcome, Reply, UncleanElection, evaluate};
 use crate::features::{FeatureRange, STROM_VERSION, SUPPORTED};
 use crate::image::{Image, PartitionState};
 use crate::sessions::BrokerSessions;
@@ -23,6 +23,19 @@ pub(crate) fn topic_id(n: u128) -> TopicId {
 
 pub(crate) fn ids(list: &[i32]) -> Vec<BrokerId> {
     list.iter().copied().map(BrokerId).collect()
+}
+
+/// An intact log whose records are all committed.
+pub(crate) fn log_report(last_epoch: i32, end_offset: i64) -> v1::LogReport {
+    v1::LogReport {
+        query: None,
+        bounds: Some(v1::LogBounds {
+            last_epoch,
+            end_offset,
+            ..Default::default()
+        }),
+        high_watermark: end_offset,
+    }
 }
 
 /// An initial broker of a test. The id of its only directory is the broker id.
@@ -151,6 +164,17 @@ impl World {
             reply.committed_at(self.image.index);
             reply
         })
+    }
+
+    /// An automatic unclean election in partition 0, after these brokers have reported these end offsets.
+    pub(crate) fn compare_logs(&mut self, topic: TopicId, ends: &[(i32, i64)]) {
+        let mut election = UncleanElection::default();
+        let logs = election.logs.entry(TopicIdPartition::new(topic, 0)).or_default();
+        for &(id, end) in ends {
+            let epochs = (self.epoch(id), self.partition(topic, 0).partition_epoch);
+            logs.add(BrokerId(id), epochs, &log_report(0, end));
+        }
+        self.run(Command::ElectUncleanly(election)).expect("runs");
     }
 
     pub(crate) fn epoch(&self, broker: i32) -> BrokerEpoch {

@@ -120,6 +120,11 @@ impl<'a> ClusterConfigs<'a> {
         self.of_plain_topic
     }
 
+    /// Whether the topic's partitions have unclean elections without a request.
+    pub(crate) fn elects_uncleanly(&self, image: &Image, id: TopicId) -> bool {
+        !image.safeguards.is_safe_mode() && self.topic(image, id).unclean_election
+    }
+
     pub(crate) fn topic(&self, image: &Image, id: TopicId) -> TopicSettings {
         self.of_plain_topic
             .with_own(image.config(&ConfigResource::Topic(id)))

@@ -45,6 +45,7 @@ struct Inner {
     traffic: TrafficByTopic,
     refused: Family<Code, Counter>,
     alarms: Counter,
+    dropped_records: Counter,
     lease_gaps: Counter,
     flush_rounds: Counter,
     sync_seconds: SyncSeconds,
@@ -122,6 +123,10 @@ impl Metrics {
 
     pub fn alarm(&self) {
         self.inner.alarms.inc();
+    }
+
+    pub(crate) fn dropped_committed(&self, records: u64) {
+        self.inner.dropped_records.inc_by(records);
     }
 
     pub(crate) fn lease_gap(&self) {
@@ -255,6 +260,11 @@ impl Inner {
             "strom_broker_replica_alarms",
             "Replica faults that need an operator",
             self.alarms.clone(),
+        );
+        registry.register(
+            "strom_broker_unclean_dropped_records",
+            "Committed records that replicas have truncated after unclean leader elections",
+            self.dropped_records.clone(),
         );
         registry.register(
             "strom_broker_lease_gaps",

@@ -321,6 +321,9 @@ impl ActiveController {
                     .collect();
                 error!(count, partitions = ?named, "unclean leader election: records may be lost");
             }
+            CoreEvent::LogElected { partition, outcome } => {
+                warn!(%partition, %outcome, "unclean leader election has compared the logs");
+            }
             CoreEvent::GatewayGone(id) => info!(gateway = %id, "the gateway is gone"),
         }
     }

@@ -80,10 +80,12 @@ pub enum Mutant {
     Demotion,
     /// A gateway that has lost the cluster keeps its clients.
     StepAside,
+    /// All logs look the same to an unclean election.
+    LogComparison,
 }
 
 /// Mutants that are not rules of `strom_replication::Rules`.
-const OTHERS: [(&str, Mutant); 34] = [
+const OTHERS: [(&str, Mutant); 35] = [
     ("raft_sync", Mutant::RaftSync),
     ("lost_answer_stays_unknown", Mutant::LostAnswer),
     ("watch_needs_quorum", Mutant::WatchQuorum),
@@ -118,6 +120,7 @@ const OTHERS: [(&str, Mutant); 34] = [
     ("tunnels_bypass_links", Mutant::Tunnels),
     ("brokers_are_demoted", Mutant::Demotion),
     ("gateways_step_aside", Mutant::StepAside),
+    ("unclean_elections_compare_logs", Mutant::LogComparison),
 ];
 
 /// Number of seeds within which the absence of a rule must be found.
@@ -187,6 +190,7 @@ pub const CLAIMS: &[Claim] = &[
     claim("tunnels_bypass_links", 50),
     claim("brokers_are_demoted", 50),
     claim("gateways_step_aside", 50),
+    claim("unclean_elections_compare_logs", 200),
 ];
 
 impl Mutant {

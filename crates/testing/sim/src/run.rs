@@ -13,7 +13,7 @@ use crate::message::Addr;
 use crate::node_context::NodeContext;
 use crate::scenario::Scenario;
 use crate::settings::Settings;
-use crate::world::World;
+use crate::world::{UncleanElectionPhase, World};
 
 const BOOT_MAX: u64 = 20 * SECOND;
 /// Time until all processes have restarted and watch a controller.
@@ -98,6 +98,7 @@ fn run_phases(settings: Settings) -> Result<Outcome, String> {
     world.converge()?;
     world.check_history()?;
     world.check_restore_points()?;
+    UncleanElectionPhase { world: &mut world }.run()?;
     Ok(world.outcome())
 }
 

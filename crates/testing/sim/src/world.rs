@@ -7,6 +7,7 @@ mod members;
 mod network_faults;
 mod progress;
 mod recovery;
+mod unclean_election;
 mod upgrade;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,8 @@ use crate::network::{Packet, SimEvent};
 use crate::node_context::NodeContext;
 use crate::replica_checker::ReplicaChecker;
 use crate::scenario::Scenario;
+
+pub(crate) use unclean_election::UncleanElectionPhase;
 
 pub(crate) struct World {
     pub ctx: NodeContext,

@@ -4,9 +4,11 @@ use strom_proto::convert::service_error;
 use strom_proto::v1;
 use strom_types::{ErrorCode, TopicIdPartition};
 
+use super::elect_uncleanly::{self, UncleanElection};
 use super::{CommandError, Context, Reply, broken};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
+use crate::features::LOG_COMPARISON_LEVEL;
 use crate::image::{Image, PartitionState};
 use crate::partition_change::PartitionChange;
 
@@ -18,6 +20,14 @@ pub(super) fn elect_leaders(
     context: &Context<'_>,
     request: &v1::ElectLeadersRequest,
 ) -> Result<Reply, CommandError> {
+    if request.unclean && builder.image.feature_level() >= LOG_COMPARISON_LEVEL {
+        // The level was raised while the request was queued, so no log is known.
+        let election = UncleanElection {
+            request: Some(request.clone()),
+            ..Default::default()
+        };
+        return elect_uncleanly::elect(builder, context, &election);
+    }
     let mut results = Vec::new();
     if request.all {
         let before = builder.image.clone();
@@ -55,7 +65,7 @@ pub(super) fn elect_leaders(
     }))
 }
 
-fn result(named: v1::TopicPartition, outcome: Result<(), ErrorCode>) -> v1::ElectLeadersResult {
+pub(super) fn result(named: v1::TopicPartition, outcome: Result<(), ErrorCode>) -> v1::ElectLeadersResult {
     let text = |code: ErrorCode| match code {
         ErrorCode::UnknownTopicOrPartition => "This server does not host this topic-partition.",
         ErrorCode::ElectionNotNeeded => "Leader election not needed for topic partition.",
@@ -64,6 +74,7 @@ fn result(named: v1::TopicPartition, outcome: Result<(), ErrorCode>) -> v1::Elec
     };
     v1::ElectLeadersResult {
         partition: Some(named),
+        elected: None,
         error: outcome.err().map(|code| service_error(code, text(code))),
     }
 }

@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::safe_mode::Cause;
-use strom_types::{
-    BrokerEpoch, BrokerId, DirectoryIndex, ErrorCode, MetadataOffset, PartitionEpoch, TopicIdPartition,
-};
+use strom_types::{BrokerEpoch, BrokerId, DirectoryIndex, ErrorCode, MetadataOffset, PartitionEpoch};
 use uuid::Uuid;
 
 use super::setting_votes::{self, SettingVote};
@@ -59,7 +57,6 @@ pub(super) fn register_broker(
         }
         _ => Vec::new(),
     };
-    let returned = returned_replicas(&builder.image, &new, &stored);
     let vote = request
         .setting_vote
         .as_ref()
@@ -75,7 +72,6 @@ pub(super) fn register_broker(
             if broker_exit == BrokerExit::DiskLost {
                 move_to_first_directory(builder, &new)?;
             }
-            prefer_returned(builder, new.id, &returned)?;
             setting_votes::count(builder, context, vote.as_ref())
         })
         .map_err(|error| broken(&error))?;
@@ -141,52 +137,6 @@ fn outdated_directories(image: &Image, new: &BrokerImage, stored: &DirectoryPosi
     let online = new.directories.iter().filter(|dir| dir.online);
     let outdated = online.filter(|dir| index(stored, &dir.id) < index(reported, &dir.id));
     outdated.copied().collect()
-}
-
-/// The replicas in directories that have another id than at the last start, but are not new. Either the broker ran with an
-/// empty mount point in their place, or they have lost only their `meta.properties`.
-fn returned_replicas(image: &Image, new: &BrokerImage, stored: &DirectoryPositions) -> Vec<TopicIdPartition> {
-    let Some(before) = image.broker(new.id) else {
-        return Vec::new();
-    };
-    let (known, mut keys) = (directory_ids(before), Vec::new());
-    for dir in new.directories.iter().filter(|dir| !known.contains(&dir.id)) {
-        let Some(position) = stored.0.get(&dir.id) else {
-            continue;
-        };
-        let was_in_use = before.epoch.is_registered_by(position.index);
-        let has_log = |state: &PartitionState| {
-            // The log is in the directory of the last start, unless the replica was empty there.
-            state.directory_of(new.id) == dir.index && state.started_empty.contains(&new.id) != was_in_use
-        };
-        keys.extend(
-            image
-                .partitions()
-                .filter(|(_, state)| has_log(state))
-                .map(|(key, _)| key),
-        );
-    }
-    keys
-}
-
-/// An unclean election takes empty replicas last. It would drop the records that only a returned one has.
-fn prefer_returned(
-    builder: &mut MetadataBatchBuilder,
-    id: BrokerId,
-    keys: &[TopicIdPartition],
-) -> Result<(), ImageError> {
-    for key in keys {
-        let state = builder.image.partition(*key);
-        if let Some(state) = state
-            .filter(|state| state.leader.is_none() && !state.restoring && state.last_known_elr.contains(&id))
-        {
-            let mut state = PartitionState::clone(state);
-            state.started_empty.retain(|other| *other != id);
-            state.partition_epoch = PartitionEpoch(state.partition_epoch.get() + 1);
-            builder.put_partition(*key, state)?;
-        }
-    }
-    Ok(())
 }
 
 fn new_record(request: &v1::RegisterBrokerRequest) -> v1::BrokerRecord {

@@ -20,6 +20,7 @@ pub fn unconfirmed_heartbeat(reply: &v1::BrokerHeartbeatReply) -> v1::BrokerHear
         deposed_at: None,
         cluster_time: None,
         is_ahead: false,
+        log_queries: Vec::new(),
         ..*reply
     }
 }
@@ -53,6 +54,7 @@ impl ControllerCore {
         self.demotions.report(request, self.image.brokers().count(), now);
         self.slow_controller.report(request, now);
         self.safeguards.report(&self.image, &broker, request, now);
+        reply.log_queries = self.unclean_elections.exchange(request);
         reply.cluster_time = self.safeguards.clock.time(now);
         reply.is_time_agreed = self.safeguards.clock.is_agreed();
         if let Some(vote) = &request.setting_vote {

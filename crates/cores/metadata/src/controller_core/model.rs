@@ -32,6 +32,8 @@ pub enum CoreEvent {
     Demotion(Demotion),
     /// The new leaders of these partitions may lack committed records.
     UncleanElection(Vec<TopicIdPartition>),
+    /// What one of these elections has kept and dropped.
+    LogElected { partition: String, outcome: String },
     /// A gateway had no stream for longer than its grace period.
     GatewayGone(Uuid),
 }

@@ -6,6 +6,7 @@ mod holds;
 mod large;
 mod restore_points;
 mod safeguards;
+mod unclean_elections;
 
 use std::time::Duration;
 

@@ -96,6 +96,7 @@ fn an_unclean_election_takes_a_partial_log_last() {
     set_isr(&mut world, key, &[1, 2]);
     report(&mut world, 2, damaged(key, 0, true));
     set_up(&mut world, 1, false);
+    world.compare_logs(key.topic_id, &[(2, 5), (3, 5)]);
     assert_eq!(world.partition(key.topic_id, 0).leader, Some(BrokerId(3)));
 }
 
@@ -140,6 +141,7 @@ fn the_old_log_stays_if_the_partial_one_is_elected() {
     let (mut world, key) = partition(&[1, 2], &[("unclean.leader.election.enable", "true")]);
     report(&mut world, 1, damaged(key, 0, true));
     set_up(&mut world, 2, false);
+    world.compare_logs(key.topic_id, &[(1, 5)]);
     assert_eq!(world.partition(key.topic_id, 0).isr, ids(&[1]));
     let replacement = LogReplacement::of(&world.image, key, BrokerId(1), LeaderEpoch(1));
     assert_eq!(replacement, LogReplacement::Uncertain);
@@ -153,6 +155,7 @@ fn the_old_log_stays_if_an_unclean_election_has_replaced_its_leader() {
     let replica = damaged(key, world.partition(key.topic_id, 0).leader_epoch.get(), false);
     assert_eq!(report(&mut world, 1, replica), DamageAction::Wait);
     set_up(&mut world, 2, true);
+    world.compare_logs(key.topic_id, &[(1, 0), (2, 5)]);
     assert_eq!(
         replica.action(&world.image, BrokerId(1)),
         DamageAction::RestartEmpty

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use strom_locks::MutexGuard;
-use strom_log::{CompletedMutation, LogError, Mutation};
-use strom_replication::{Alarm, Effect, Event, step_and_carry_out};
+use strom_log::{CompletedMutation, Log, LogError, Mutation};
+use strom_replication::{Alarm, Effect, Event, Replica, step_and_carry_out};
 use strom_types::{ErrorCode, Offset};
 use tracing::{error, info, warn};
 
 use super::{Inner, Partition};
 use crate::broker_context::PartitionEvent;
+use crate::metrics::Metrics;
 
 impl Partition {
     /// Steps the replica and carries out the effects in order, with the steps that follow from them.
@@ -33,7 +34,10 @@ impl Partition {
         let log = self.log.local();
         let view = inner.view(&log).with_remote(self.log.remote());
         let at = self.now_with_lease();
+        let committed = inner.replica.high_watermark();
         inner.replica.step(&at, &view, event, &mut effects);
+        let name = (&*self.topic, self.key.partition);
+        report_dropped(name, &inner.replica, &log, committed, self.context.metrics());
         inner.wake_followers(self.log.remote());
         self.schedule_tick(inner, at.now);
         inner.complete_deletions(self.log.remote());
@@ -138,11 +142,7 @@ impl Partition {
     pub(super) fn mutate_log(&self, inner: &mut Inner, mutation: &Mutation) -> Option<Event> {
         let outcome = self.log.local().begin(mutation.clone());
         if outcome.is_none() && delays_move(mutation) {
-            let cut = match mutation {
-                Mutation::TruncateTo(end) | Mutation::RestartAt(end) => Some(*end),
-                _ => None,
-            };
-            inner.moving_log.begin_change(cut);
+            inner.moving_log.begin_change(new_end(mutation));
         }
         Some(self.event_of(mutation, &outcome?))
     }
@@ -200,6 +200,29 @@ impl Partition {
     pub(super) fn log_failed(&self, action: &'static str, error: &dyn std::fmt::Display) -> Event {
         warn!(topic = %self.topic, partition = self.key.partition, %error, "cannot {action} the log");
         Event::LogFailed
+    }
+}
+
+/// Reports the records below `committed` that a step has given up after an unclean election. `log` still has them.
+fn report_dropped(
+    (topic, partition): (&str, i32),
+    replica: &Replica,
+    log: &Log,
+    committed: Offset,
+    metrics: &Metrics,
+) {
+    let from = replica.high_watermark();
+    if from < committed && replica.has_unclean_election_after(log.latest_epoch()) {
+        let records = committed.abs_diff(from);
+        metrics.dropped_committed(records);
+        warn!(%topic, partition, from, records, "dropping committed records after an unclean leader election");
+    }
+}
+
+fn new_end(mutation: &Mutation) -> Option<Offset> {
+    match mutation {
+        Mutation::TruncateTo(end) | Mutation::RestartAt(end) => Some(*end),
+        _ => None,
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::OptionFuture;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::CommittedMetadata;
+use strom_broker_core::log_reports::LogReporter;
 use strom_grpc_client::{
     BrokerSession, ControllerClient, HeartbeatAnswer, LongLeases, RefusedConnections, WrongNode,
     connect_error,
@@ -125,7 +126,7 @@ impl Heartbeat {
         let mut stub = self.controller.stub_at(controller).map_err(|e| e.to_string())?;
         let (sender, requests) = mpsc::channel(UNANSWERED_MAX);
         sender
-            .send(self.heartbeat(controller))
+            .send(self.heartbeat(controller, Vec::new()))
             .await
             .map_err(|e| e.to_string())?;
         let open = timeout(ANSWER_MAX, stub.broker_heartbeat(ReceiverStream::new(requests))).await;
@@ -151,14 +152,14 @@ impl Heartbeat {
         let mut damaged = self.broker.context().damaged_logs().found();
         let storage = self.broker.context().remote_storage();
         let mut store_id = storage.map(|storage| storage.store_id.subscribe());
-        let mut applied_due = None;
+        let (mut applied_due, mut logs) = (None, LogReporter::default());
         loop {
             let waits = !self.status.borrow().unfenced || *want_shutdown.borrow();
             tokio::select! {
                 biased;
                 reply = replies.message() => {
                     (silent_since, unanswered) = (None, unanswered.saturating_sub(1));
-                    let session = match self.answer(controller, reply, refusals)? {
+                    let session = match self.answer(controller, reply, refusals, &mut logs)? {
                         HeartbeatAnswer::Counted(session) => session,
                         HeartbeatAnswer::Ended(error) => return Ok(self.ended(error)),
                         HeartbeatAnswer::NotLeader { error, leaderless_at } => return Err(StreamBroken {
@@ -175,6 +176,7 @@ impl Heartbeat {
                     continue;
                 }
                 _ = tick.tick() => {}
+                () = logs.finished() => {}
                 () = sleep_until(applied_due.unwrap_or_else(Instant::now)), if applied_due.is_some() => {}
                 changed = applied.changed() => {
                     changed.map_err(|e| e.to_string())?;
@@ -195,10 +197,8 @@ impl Heartbeat {
             applied_due = None;
             if unanswered < UNANSWERED_MAX {
                 unanswered += 1;
-                sender
-                    .send(self.heartbeat(controller))
-                    .await
-                    .map_err(|e| e.to_string())?;
+                let request = self.heartbeat(controller, logs.take());
+                sender.send(request).await.map_err(|e| e.to_string())?;
             }
         }
     }
@@ -209,6 +209,7 @@ impl Heartbeat {
         controller: &str,
         reply: Result<Option<v1::BrokerHeartbeatReply>, Status>,
         refusals: &mut RefusedConnections,
+        logs: &mut LogReporter,
     ) -> Result<HeartbeatAnswer, StreamBroken> {
         let wrong_node = match &reply {
             Ok(Some(reply)) => self
@@ -228,10 +229,12 @@ impl Heartbeat {
         if wrong_node.is_none() {
             refusals.reached(controller);
         }
-        Ok(HeartbeatAnswer::new(&reply, wrong_node))
+        let answer = HeartbeatAnswer::new(&reply, wrong_node);
+        logs.begin(&self.broker, reply.log_queries);
+        Ok(answer)
     }
 
-    fn heartbeat(&self, controller: &str) -> v1::BrokerHeartbeatRequest {
+    fn heartbeat(&self, controller: &str, log_reports: Vec<v1::LogReport>) -> v1::BrokerHeartbeatRequest {
         let links = self.controller.links().report().borrow().clone();
         let storage = self.broker.context().remote_storage();
         let store_id = storage.and_then(|storage| *storage.store_id.borrow());
@@ -246,6 +249,7 @@ impl Heartbeat {
             want_shutdown: *self.want_shutdown.borrow(),
             offline_directories: Vec::new(),
             damaged: self.broker.context().damaged_logs().report(),
+            log_reports,
             disk_full: self.broker.dirs().are_full(),
             features: Some(SUPPORTED_FEATURES.to_proto()),
             directories: self.directories(),

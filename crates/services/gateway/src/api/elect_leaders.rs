@@ -7,6 +7,7 @@ use strom_grpc_client::RetrySafety;
 use strom_kafka_codec::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use strom_kafka_codec::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
+use strom_metadata::describe_election;
 use strom_proto::v1;
 use strom_proto::v1::change_quorum_request::Kind;
 use strom_security::acl::Operation;
@@ -104,7 +105,13 @@ async fn elect(
     )
     .await?;
     let outcome = |result: &v1::ElectLeadersResult| {
-        let outcome = changed.outcome(result.error.as_ref());
+        let mut outcome = changed.outcome(result.error.as_ref());
+        // Kafka's response has no other field for this. Its clients ignore the message of a success.
+        if let Some(elected) = &result.elected {
+            outcome
+                .message
+                .get_or_insert_with(|| ByteStr::from(describe_election(elected)));
+        }
         Some((result.partition.clone()?, outcome))
     };
     Ok(changed.reply.results.iter().filter_map(outcome).collect())

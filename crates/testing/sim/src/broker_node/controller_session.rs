@@ -170,7 +170,7 @@ impl BrokerNode {
         if process.epoch.is_none() {
             return process.register(ctx, now, self.disk.id);
         }
-        process.send_heartbeat(ctx, now);
+        process.send_heartbeat(ctx, now, &self.disk);
         if let Some(error) = process.send_alter(ctx, now) {
             self.conclude_alter(ctx, Err(error));
         }

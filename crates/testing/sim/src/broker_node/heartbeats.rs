@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use strom_grpc_client::{BrokerSession, HeartbeatAnswer, LongLeases};
+use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
 use strom_types::Mono;
 
 use super::BrokerProcess;
 use crate::controller_client::endpoints;
+use crate::disk::BrokerDisk;
 use crate::message::{Addr, Body, ControllerRequest, Route};
 use crate::mutants::Mutant;
 use crate::network::Link;
@@ -22,6 +24,7 @@ pub(super) struct Heartbeats {
     last_answer: Mono,
     stream: Option<Link>,
     long_leases: LongLeases,
+    log_queries: Vec<v1::LogQuery>,
     /// The endpoints of the controllers that may lead.
     pub(super) voters: Vec<String>,
 }
@@ -34,6 +37,7 @@ impl Heartbeats {
             last_answer: now,
             stream: None,
             long_leases: LongLeases::default(),
+            log_queries: Vec::new(),
             voters: endpoints(controllers),
         }
     }
@@ -45,7 +49,7 @@ impl Heartbeats {
 
 impl BrokerProcess {
     /// Sends a heartbeat if one is due.
-    pub(super) fn send_heartbeat(&mut self, ctx: &mut NodeContext, now: Mono) {
+    pub(super) fn send_heartbeat(&mut self, ctx: &mut NodeContext, now: Mono, disk: &BrokerDisk) {
         let (own, damaged) = (self.addr(), self.damaged.report());
         let session = &mut self.controller_session;
         if now < session.heartbeats.next {
@@ -76,6 +80,7 @@ impl BrokerProcess {
             offline_directories: Vec::new(),
             directories: Vec::new(),
             damaged,
+            log_reports: self.log_reports(ctx, disk),
             disk_full: false,
             features: Some(strom_metadata::SUPPORTED_FEATURES.to_proto()),
             cluster_id: self.image.cluster_id().to_owned(),
@@ -92,6 +97,32 @@ impl BrokerProcess {
         let call = ctx.number();
         let request = ControllerRequest::Heartbeat(request);
         ctx.send(own, to, Body::ControllerRequest { call, request });
+    }
+
+    fn log_reports(&self, ctx: &NodeContext, disk: &BrokerDisk) -> Vec<v1::LogReport> {
+        let report = |query: &v1::LogQuery| {
+            let key = topic_id_partition(&query.topic_id, query.partition).ok()?;
+            let bounds = disk
+                .logs
+                .get(&key)
+                .map(|log| match ctx.is_without(Mutant::LogComparison) {
+                    true => v1::LogBounds::default(),
+                    false => v1::LogBounds {
+                        last_epoch: log.get(log.end() - 1).map_or(-1, |entry| entry.epoch.get()),
+                        start_offset: log.start(),
+                        end_offset: log.end(),
+                        is_damaged: self.damaged.contains(key),
+                    },
+                });
+            let partition = self.partitions.get(&key);
+            Some(v1::LogReport {
+                query: Some(query.clone()),
+                bounds,
+                high_watermark: partition.map_or(0, |partition| partition.replica.high_watermark()),
+            })
+        };
+        let queries = &self.controller_session.heartbeats.log_queries;
+        queries.iter().filter_map(report).collect()
     }
 
     fn bad_links(&self, ctx: &NodeContext) -> Vec<v1::BadLink> {
@@ -134,6 +165,8 @@ impl BrokerProcess {
         reply: &v1::BrokerHeartbeatReply,
     ) {
         let now = ctx.mono(self.addr());
+        let heartbeats = &mut self.controller_session.heartbeats;
+        heartbeats.log_queries.clone_from(&reply.log_queries);
         match HeartbeatAnswer::new(reply, None) {
             HeartbeatAnswer::Counted(session) => self.handle_session(ctx, now, &session),
             HeartbeatAnswer::Ended(_) => {

@@ -97,7 +97,7 @@ async fn leaders_are_elected_on_request() {
             let result = |&partition_id: &i32| PartitionResult {
                 partition_id,
                 error_code: if partition_id == 1 { 84 } else { 0 },
-                error_message: None,
+                error_message: Some("Broker 2 leads".into()),
             };
             let results = asked.iter().map(|topic| ReplicaElectionResult {
                 topic: topic.topic.clone(),
@@ -116,6 +116,7 @@ async fn leaders_are_elected_on_request() {
     assert!(refused.code == ExitCode::Usage && broker.count(ApiKey::ElectLeaders) == 0);
     let ran = strom(&broker.address, &format!("{line} --yes"), "").await;
     assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
+    assert!(ran.err.contains("orders-0: Broker 2 leads"), "{}", ran.err);
     let rows: Vec<Vec<&str>> = ran
         .out
         .lines()

@@ -112,38 +112,6 @@ fn the_disk_of_another_cluster_begins_no_safe_mode() {
 }
 
 #[test]
-fn a_disk_that_returns_after_a_start_without_it_does_not_count_as_empty() {
-    let mut world = World::with_active(&[1]).at_level(SAFE_MODE_LEVEL);
-    let topic = world.create("t", &[&[1]], &[]);
-    world.image = started(&world.image, 100).image;
-    let mut positions = std::collections::BTreeMap::from([(1, world.image.position())]);
-    // Disk 7 is the empty mount point. At the last start, disk 1 has lost its id.
-    for (disk, id, is_empty) in [
-        (7, 7, true),
-        (1, 1, false),
-        (7, 7, true),
-        (1, 1, false),
-        (1, 8, false),
-    ] {
-        let mut request = registration(&world.image, positions.get(&disk).copied().flatten());
-        request.directories[0].directory_id = uuid_bytes(id);
-        for stored in &mut request.directory_positions {
-            stored.directory_id = uuid_bytes(id);
-        }
-        world.now = world.now + std::time::Duration::from_secs(600);
-        world.run(Command::RegisterBroker(request)).unwrap();
-        positions.insert(disk, world.image.position());
-        let state = world.partition(topic, 0);
-        assert_eq!(
-            state.started_empty.contains(&BrokerId(1)),
-            is_empty,
-            "{disk} as {id}"
-        );
-        assert!(!state.may_lead(BrokerId(1)));
-    }
-}
-
-#[test]
 fn a_running_broker_that_has_seen_lost_entries_gets_no_lease() {
     let (mut node, lost) = rolled_back();
     let reply = node.heartbeat(1, 1, |request| request.position = lost.map(Into::into));
@@ -377,7 +345,9 @@ fn an_automatic_unclean_election_waits_for_the_end_of_safe_mode() {
         };
         world.run(Command::ChangeBroker(change)).unwrap();
     }
+    world.compare_logs(topic, &[(2, 5)]);
     assert_eq!(world.state(topic, 0), (-1, vec![], vec![1]));
     world.run(switch(false)).unwrap();
+    world.compare_logs(topic, &[(2, 5)]);
     assert_eq!(world.state(topic, 0), (2, vec![2], vec![]));
 }

@@ -17,7 +17,7 @@ use crate::output::Output;
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
-/// Elect the preferred replicas as leaders, or with --unclean any replica that is up
+/// Elect the preferred replicas as leaders, or with --unclean the live replica with the best log
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ElectLeaderArgs {
     /// Topic name; all topics if none is given
@@ -61,7 +61,12 @@ pub(super) async fn run(args: &ElectLeaderArgs, client: &Client, output: &mut Ou
             let name = TopicPartition::new(topic.topic.as_str(), result.partition_id).to_string();
             let message = result.error_message.as_deref();
             match KafkaError::from_code(name.as_str(), result.error_code, message) {
-                None => outcomes.add(&name, "elected", Ok(())),
+                None => {
+                    if let Some(message) = message.filter(|text| args.unclean && !text.is_empty()) {
+                        output.note(&format!("{name}: {message}"));
+                    }
+                    outcomes.add(&name, "elected", Ok(()));
+                }
                 Some(error) if error.code() == Some(ErrorCode::ElectionNotNeeded) => {
                     outcomes.add(&name, "not needed", Ok(()));
                 }
