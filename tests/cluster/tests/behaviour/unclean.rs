@@ -59,4 +59,6 @@ async fn the_former_leader_truncates_after_an_unclean_election_and_rejoins_the_i
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     let expected = [(0, "kept".to_owned()), (1, "new".to_owned())];
     assert_eq!(read_all(&mut raw, TOPIC, 0, 0).await, expected);
+    let dropped = cluster.metric(broker(last), "strom_broker_unclean_dropped_records", &[]);
+    assert_eq!(dropped, 3.0);
 }
