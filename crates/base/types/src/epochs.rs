@@ -33,6 +33,10 @@ impl MetadataOffset {
         self.0 / TIMELINE_ENTRIES
     }
 
+    pub const fn first_of_timeline(timeline: u64) -> Self {
+        MetadataOffset(timeline.saturating_mul(TIMELINE_ENTRIES))
+    }
+
     /// The index at which the log continues if this is the last recovered entry.
     pub const fn in_next_timeline(self) -> Self {
         MetadataOffset(self.0.saturating_add(TIMELINE_ENTRIES))

@@ -6,6 +6,7 @@
 mod error;
 mod members;
 mod message_check;
+mod new_quorum;
 mod outbox;
 mod proposals;
 mod reads;
@@ -33,6 +34,7 @@ pub use error::{DriverError, OpenError, SnapshotRejected};
 pub(crate) use error::{apply, panic_text, restore};
 pub use members::{MemberChange, MemberChangeError};
 use message_check::{DropReason, ReceiverState, check_message};
+pub use new_quorum::NewQuorum;
 pub use outbox::{Outbox, OutgoingSnapshot};
 use proposals::PendingProposals;
 pub use proposals::ProposalId;
@@ -71,6 +73,7 @@ pub struct Driver<S, St: Store> {
     members_changed: bool,
     /// The index from which the current members are in force.
     members_since: u64,
+    is_suspended: bool,
     now: u64,
     applied: u64,
     applied_term: u64,
@@ -119,6 +122,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
             dropped: BTreeMap::new(),
             members_changed: false,
             members_since: meta.index,
+            is_suspended: false,
             now: 0,
             applied: meta.index,
             applied_term: 0,
@@ -137,6 +141,9 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
     pub fn tick(&mut self) -> Result<(), DriverError> {
         self.now += 1;
         self.reads.tick(self.now);
+        if self.is_suspended {
+            return Ok(());
+        }
         if !self.admission.is_complete() {
             self.send_hellos();
             return Ok(());

@@ -10,9 +10,9 @@ use strom_proto::v1::RaftEnvelope;
 use strom_types::NodeId;
 use tokio::sync::{oneshot, watch};
 
-use crate::driver::{IncomingSnapshot, MemberChange, MemberChangeError};
+use crate::driver::{IncomingSnapshot, MemberChange, MemberChangeError, NewQuorum};
 use crate::error::{NodeStopped, ProposeError, ReadError, StepError, TransferError};
-use crate::inbox::{Inbox, PushError, Request};
+use crate::inbox::{Inbox, NewMember, PushError, Request};
 use crate::status::{QuorumDescription, RaftStatus};
 
 /// Cheap to clone. Every call fails with `ShuttingDown` or [`NodeStopped`] once the node has stopped.
@@ -102,9 +102,21 @@ impl RaftHandle {
     /// Makes this node the new member of this generation, which the leader has added to the quorum. The node's log and
     /// state start from nothing.
     pub fn join(&self, generation: u32) -> Result<(), NodeStopped> {
-        self.inbox
-            .push_request(Request::Join(generation))
-            .map_err(|_| NodeStopped)
+        self.request(Request::Restart(NewMember::Joined(generation)))
+    }
+
+    /// See [`crate::Driver::suspend`].
+    pub fn suspend(&self) -> Result<(), NodeStopped> {
+        self.request(Request::Suspend)
+    }
+
+    /// See [`crate::Driver::become_sole_voter`]. The status shows when the node leads.
+    pub fn become_sole_voter(&self, start: NewQuorum) -> Result<(), NodeStopped> {
+        self.request(Request::Restart(NewMember::SoleVoter(start)))
+    }
+
+    fn request(&self, request: Request) -> Result<(), NodeStopped> {
+        self.inbox.push_request(request).map_err(|_| NodeStopped)
     }
 
     /// Delivers a peer's envelope. The raft thread checks the contents, and drops and counts invalid messages.

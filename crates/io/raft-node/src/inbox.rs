@@ -10,7 +10,7 @@ use strom_proto::v1::RaftEnvelope;
 use strom_types::NodeId;
 use tokio::sync::oneshot;
 
-use crate::driver::{IncomingSnapshot, MemberChange, MemberChangeError};
+use crate::driver::{IncomingSnapshot, MemberChange, MemberChangeError, NewQuorum};
 use crate::error::{ProposeError, ReadError, TransferError};
 use crate::identity::RaftId;
 use crate::status::QuorumDescription;
@@ -35,7 +35,15 @@ pub(crate) enum Request {
     Transfer(NodeId, oneshot::Sender<Result<(), TransferError>>),
     ChangeMembers(MemberChange, oneshot::Sender<Result<(), MemberChangeError>>),
     StepDown,
-    Join(u32),
+    Suspend,
+    Restart(NewMember),
+}
+
+/// What a node continues as, without its log.
+pub(crate) enum NewMember {
+    /// The generation that a leader has added.
+    Joined(u32),
+    SoleVoter(NewQuorum),
 }
 
 impl Request {
@@ -48,7 +56,7 @@ impl Request {
             Request::Describe(reply) => drop(reply),
             Request::Transfer(_, reply) => drop(reply),
             Request::ChangeMembers(_, reply) => drop(reply),
-            Request::StepDown | Request::Join(_) => {}
+            Request::StepDown | Request::Suspend | Request::Restart(_) => {}
         }
     }
 }

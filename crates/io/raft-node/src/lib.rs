@@ -17,8 +17,8 @@ mod unsafe_recovery;
 
 pub use config::{ConfigError, RaftConfig, Tuning};
 pub use driver::{
-    Driver, DriverConfig, DriverError, IncomingSnapshot, MemberChange, MemberChangeError, OpenError, Outbox,
-    OutgoingSnapshot, ProposalId, ReadId, SnapshotRejected,
+    Driver, DriverConfig, DriverError, IncomingSnapshot, MemberChange, MemberChangeError, NewQuorum,
+    OpenError, Outbox, OutgoingSnapshot, ProposalId, ReadId, SnapshotRejected,
 };
 pub use error::{NodeStopped, PeerUnreachable, ProposeError, ReadError, StepError, TransferError};
 pub use handle::RaftHandle;

@@ -20,7 +20,7 @@ use crate::driver::{
 use crate::error::{PeerUnreachable, ProposeError, ReadError};
 use crate::handle::RaftHandle;
 use crate::identity::{self, IdentityError, RaftId, StorageId};
-use crate::inbox::{DeliveryReporter, Inbox, PeerEvent, Request};
+use crate::inbox::{DeliveryReporter, Inbox, NewMember, PeerEvent, Request};
 use crate::state_machine::StateMachine;
 use crate::status::RaftStatus;
 use crate::store::{RocksStore, Store};
@@ -143,9 +143,13 @@ impl<S: StateMachine> RaftNode<S> {
     fn run_thread(mut self) -> Result<(), DriverError> {
         loop {
             let outcome = self.run_turns();
-            if let Ok(Some(generation)) = outcome {
+            if let Ok(Some(member)) = &outcome {
                 self.driver.abandon(&mut self.outbox);
-                self.driver = match self.driver.join(generation) {
+                let restarted = match member {
+                    NewMember::Joined(generation) => self.driver.join(*generation),
+                    NewMember::SoleVoter(start) => self.driver.become_sole_voter(start),
+                };
+                self.driver = match restarted {
                     Ok(joined) => joined,
                     Err(error) => {
                         self.inbox.close();
@@ -161,9 +165,8 @@ impl<S: StateMachine> RaftNode<S> {
         }
     }
 
-    /// Runs until the node stops. Returns a generation if the node has to continue as the new member of that
-    /// generation.
-    fn run_turns(&mut self) -> Result<Option<u32>, DriverError> {
+    /// Runs until the node stops. Returns early if it has to continue as a new member.
+    fn run_turns(&mut self) -> Result<Option<NewMember>, DriverError> {
         let mut ticker = Ticker {
             next: Instant::now() + self.tick,
             every: self.tick,
@@ -187,7 +190,7 @@ impl<S: StateMachine> RaftNode<S> {
             let mut joins = None;
             for request in batch.requests {
                 match request {
-                    Request::Join(generation) => joins = Some(generation),
+                    Request::Restart(member) => joins = Some(member),
                     request => self.on_request(request),
                 }
             }
@@ -239,8 +242,9 @@ impl<S: StateMachine> RaftNode<S> {
             Request::Transfer(node, reply) => drop(reply.send(self.driver.transfer_leadership(node))),
             Request::ChangeMembers(change, reply) => drop(reply.send(self.driver.change_members(&change))),
             Request::StepDown => self.driver.step_down(),
+            Request::Suspend => self.driver.suspend(),
             // Handled in `run_turns`.
-            Request::Join(_) => {}
+            Request::Restart(_) => {}
         }
     }
 }

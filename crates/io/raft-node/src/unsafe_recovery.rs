@@ -2,17 +2,13 @@
 
 use std::path::Path;
 
-use bytes::Bytes;
 use raft::GetEntriesContext;
-use raft::eraftpb::{ConfState, EntryType};
+use raft::eraftpb::EntryType;
 
-use crate::driver::{DriverError, OpenError, apply, restore};
-use crate::identity::{self, IdentityError, RaftId, StorageIdentity};
+use crate::driver::{DriverError, NewQuorum, OpenError, apply, restore};
+use crate::identity::{self, IdentityError, StorageIdentity};
 use crate::state_machine::StateMachine;
-use crate::store::{RocksStore, Store, StoreError, Transaction, read_snapshot};
-
-/// More terms than the lost members can have had without this storage.
-const LOST_TERMS_MAX: u64 = 100_000;
+use crate::store::{RocksStore, Store, StoreError, read_snapshot};
 
 /// The storage of a stopped member, and the state after its whole log. This includes entries that were not known to be
 /// committed, since a majority may have had them.
@@ -77,18 +73,9 @@ impl<S: StateMachine, St: Store> UnsafeRecovery<S, St> {
         (self.last, self.last_term)
     }
 
-    /// Makes this storage the only voter, in a generation that was never used. It then ignores all former members.
-    /// `entry` is applied at `index`, as if it had been committed last. `index` must be higher than any index that the
-    /// former members can have committed.
-    pub fn become_sole_voter(mut self, generation: u32, index: u64, entry: &Bytes) -> Result<(), OpenError> {
-        let member = RaftId::new(self.identity.node_id, generation).ok_or(IdentityError::BadMarker)?;
-        let term = self.last_term.max(self.store.header().hard_state.term) + LOST_TERMS_MAX;
-        apply(&mut self.machine, index, entry).map_err(refused)?;
-        let meta = self.store.stage_snapshot(index, term, &self.machine.snapshot())?;
-        let mut conf_state = ConfState::default();
-        conf_state.set_voters(vec![member.get()]);
-        let alone = Transaction::new().bootstrap(meta, conf_state).member(generation);
-        Ok(self.store.commit(alone)?)
+    /// Makes this storage the only voter of a new quorum.
+    pub fn become_sole_voter(mut self, start: &NewQuorum) -> Result<(), OpenError> {
+        start.store(&mut self.store, self.identity.node_id)
     }
 }
 

@@ -28,6 +28,7 @@ use crate::handover::hand_over;
 use crate::members::{self, Admission};
 use crate::metrics::Metrics;
 use crate::readiness::report;
+use crate::recovery::ControllerRecovery;
 use crate::state_machine::{LogLimits, MetadataLog, MetadataStateMachine};
 
 /// Names of the gRPC services of a controller.
@@ -118,21 +119,20 @@ impl App {
             cluster_id: cluster_id.clone(),
             metrics,
         });
+        let recovery = ControllerRecovery::new(&config, &cluster_id, &raft, &log);
         let tasks = TaskGroup::detached(COMPONENT, Shutdown::new());
         let configured: BTreeMap<NodeId, String> = config.voters.into_iter().collect();
         let admission = Admission {
-            node: config.node_id,
-            cluster_id: cluster_id.clone(),
-            endpoint: config.endpoint,
+            recovery: recovery.clone(),
             features: config.features,
             raft: raft.clone(),
             transport,
-            log: log.clone(),
         };
         let service = Service::new(Inner {
             node_id: config.node_id,
             cluster_id: cluster_id.clone(),
             active,
+            recovery,
             balancer,
             restore_points: restore_points.clone(),
             log: log.clone(),

@@ -46,6 +46,7 @@ use tonic::{Response, Status};
 use self::nodes::NodeReports;
 use crate::active::ActiveControllerHandle;
 use crate::balancer::BalancerHandle;
+use crate::recovery::ControllerRecovery;
 use crate::state_machine::MetadataLog;
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -63,6 +64,7 @@ pub(crate) struct Inner {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_id: String,
     pub(crate) active: ActiveControllerHandle,
+    pub(crate) recovery: ControllerRecovery,
     pub(crate) balancer: BalancerHandle,
     pub(crate) restore_points: tokio::sync::watch::Receiver<RestorePointStatus>,
     pub(crate) log: MetadataLog,

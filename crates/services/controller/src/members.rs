@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_metadata::{FeatureRange, Image};
+use strom_metadata::{ControllerImage, FeatureRange, Image};
 use strom_proto::v1;
 use strom_proto::v1::change_quorum_request::Kind;
 use strom_raft_node::transport::grpc::GrpcTransport;
@@ -12,6 +12,7 @@ use strom_tasks::Shutdown;
 use strom_types::NodeId;
 use tracing::{info, warn};
 
+use crate::recovery::ControllerRecovery;
 use crate::state_machine::MetadataLog;
 
 type Peers = BTreeMap<RaftId, Vec<String>>;
@@ -60,13 +61,10 @@ fn peers(image: &Image, node: NodeId, configured: &BTreeMap<NodeId, String>) -> 
 /// The steps with which this controller becomes a member.
 #[derive(Clone)]
 pub struct Admission {
-    pub(crate) node: NodeId,
-    pub(crate) cluster_id: String,
-    pub(crate) endpoint: String,
+    pub(crate) recovery: ControllerRecovery,
     pub(crate) features: FeatureRange,
     pub(crate) raft: RaftHandle,
     pub(crate) transport: Arc<GrpcTransport>,
-    pub(crate) log: MetadataLog,
 }
 
 impl Admission {
@@ -78,24 +76,40 @@ impl Admission {
             return None;
         }
         Some(v1::JoinQuorumRequest {
-            cluster_id: self.cluster_id.clone(),
-            node_id: self.node.get(),
+            cluster_id: self.recovery.cluster_id().to_owned(),
+            node_id: self.recovery.node().get(),
             storage_id: storage(&quorum),
-            endpoint: self.endpoint.clone(),
+            endpoint: self.recovery.endpoint().to_owned(),
             features: Some(self.features.to_proto()),
+            timeline: self.recovery.timeline(),
         })
     }
 
     /// The metadata that this controller has applied. It may be old.
     pub fn image(&self) -> Image {
-        self.log.image()
+        self.recovery.image()
+    }
+
+    pub fn recovery(&self) -> &ControllerRecovery {
+        &self.recovery
+    }
+
+    /// Whether the metadata lets this member vote, although raft may not yet.
+    pub async fn may_vote(&self) -> bool {
+        let quorum = self.raft.describe().await;
+        quorum.is_ok_and(|quorum| self.own_record(&quorum).is_some_and(|own| own.voter))
     }
 
     fn has_moved(&self, quorum: &QuorumDescription) -> bool {
-        let image = self.log.image();
+        self.own_record(quorum)
+            .is_some_and(|own| own.endpoint != self.recovery.endpoint())
+    }
+
+    fn own_record(&self, quorum: &QuorumDescription) -> Option<ControllerImage> {
+        let image = self.recovery.image();
         let mut all = image.controllers();
         let own = all.find(|known| RaftId::new(known.id.node, known.id.generation) == Some(quorum.id));
-        own.is_some_and(|own| own.endpoint != self.endpoint)
+        own.cloned()
     }
 
     /// Handles the leader's reply to a join request.
@@ -106,7 +120,7 @@ impl Admission {
         if reply.generation == 0 {
             return;
         }
-        let joins = RaftId::new(self.node, reply.generation) != Some(quorum.id);
+        let joins = RaftId::new(self.recovery.node(), reply.generation) != Some(quorum.id);
         if joins {
             info!(
                 generation = reply.generation,
@@ -115,12 +129,12 @@ impl Admission {
             // This fails only if raft is stopping.
             let _ = self.raft.join(reply.generation);
         }
-        if joins || self.log.image().controllers().next().is_none() {
+        if joins || self.recovery.image().controllers().next().is_none() {
             // These addresses are used until the first snapshot arrives.
             let others = reply
                 .members
                 .iter()
-                .filter(|member| member.node_id != self.node.get());
+                .filter(|member| member.node_id != self.recovery.node().get());
             let peer = |member: &v1::QuorumMember| {
                 let id = RaftId::new(NodeId(member.node_id), member.generation)?;
                 Some((id, vec![member.endpoint.clone()]))
@@ -134,9 +148,9 @@ impl Admission {
         let quorum = self.raft.describe().await.ok()?;
         let learns = quorum.learners.iter().any(|member| member.raft_id == quorum.id);
         learns.then(|| v1::ChangeQuorumRequest {
-            cluster_id: self.cluster_id.clone(),
+            cluster_id: self.recovery.cluster_id().to_owned(),
             kind: Kind::Replace.into(),
-            node_id: self.node.get(),
+            node_id: self.recovery.node().get(),
             storage_id: storage(&quorum),
             timeout_ms,
         })

@@ -1,151 +1,251 @@
-//! Recovery after most controllers are lost: one surviving controller continues alone. Its disk may lack the last
-//! entries. So the metadata continues in a new timeline, and numbers that lost entries may have assigned are not used
-//! again.
+//! A controller's part in a recovery. Once it knows of a later timeline than that of its metadata, it serves nothing until
+//! it has joined or begun the quorum of that timeline. It need not store this, because the brokers tell every leader again.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+mod stopped;
 
-use prost::Message;
-use strom_metadata::{Image, PartitionState, SAFE_MODE_LEVEL};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_locks::Mutex;
+use strom_metadata::recovery::{FirstSnapshot, summary};
+use strom_metadata::{Image, SAFE_MODE_LEVEL};
+use strom_proto::convert::service_error;
+use strom_proto::status::to_status;
 use strom_proto::v1;
-use strom_proto::v1::metadata_record::Record;
-use strom_raft_node::store::{RocksStore, Store};
-use strom_raft_node::{OpenError, UnsafeRecovery};
-use strom_types::{LeaderEpoch, MetadataOffset, NodeId, PartitionEpoch, TopicId};
+use strom_proto::v1::safe_mode::Cause;
+use strom_raft_node::{NewQuorum, NodeStopped, QuorumDescription, RaftHandle};
+use strom_types::{ErrorCode, NodeId};
+use tonic::Status;
+use tracing::warn;
 
-use crate::state_machine::{LogLimits, MetadataStateMachine};
+use crate::config::ControllerConfig;
+use crate::state_machine::{LogLimits, MetadataLog, encode_snapshot};
+pub use stopped::{StoppedRecoveryError, SurvivingController};
 
-/// An upper bound of the epochs that lost entries may have assigned to one partition.
-const LOST_EPOCHS_MAX: i32 = 1_000_000;
-/// An upper bound of the producer ids that lost entries may have assigned.
-const LOST_PRODUCER_IDS_MAX: i64 = 1_000_000_000_000;
+/// A process leads only in rising terms, also after it has joined another quorum.
+const TERMS_PER_TIMELINE: u64 = 1_000_000;
+/// Limits of the remembered addresses of brokers.
+const CALLERS_MAX: usize = 10_000;
+const ENDPOINT_BYTES_MAX: usize = 1_024;
+/// Members answer their leader far more often.
+const SILENCE_MIN: Duration = Duration::from_secs(1);
 
-/// The data of a stopped controller.
-pub struct SurvivingController<St = RocksStore> {
-    recovery: UnsafeRecovery<MetadataStateMachine, St>,
-}
-
-impl SurvivingController {
-    /// Opens a controller's directory without changing it.
-    pub fn open(data_dir: &Path) -> Result<Self, OpenError> {
-        let (machine, _) = MetadataStateMachine::new(LogLimits::default());
-        let recovery = UnsafeRecovery::open(data_dir, machine)?;
-        Ok(SurvivingController { recovery })
+pub fn new_quorum(first: &FirstSnapshot) -> NewQuorum {
+    NewQuorum {
+        generation: first.generation,
+        index: first.image.index.get(),
+        term_min: first.image.index.timeline().saturating_mul(TERMS_PER_TIMELINE),
+        snapshot: encode_snapshot(&first.image, LogLimits::default()),
     }
 }
 
-impl<St: Store> SurvivingController<St> {
-    pub fn read(store: St) -> Result<Self, OpenError> {
-        let (machine, _) = MetadataStateMachine::new(LogLimits::default());
-        let recovery = UnsafeRecovery::read(store, machine)?;
-        Ok(SurvivingController { recovery })
+/// What a controller answers in a survey, without the addresses.
+pub fn controller_survey(quorum: &QuorumDescription, image: &Image, timeline: u64) -> v1::ControllerSurvey {
+    let cause = image.safeguards().safe_mode.map(|safe_mode| safe_mode.cause());
+    let storage = quorum.storage.map(|storage| storage.as_bytes().to_vec());
+    v1::ControllerSurvey {
+        node_id: quorum.id.node().map_or(-1, NodeId::get),
+        storage_id: storage.unwrap_or_default().into(),
+        metadata: Some(summary(image)),
+        timeline,
+        is_active: quorum.status.ready_to_lead,
+        lacks_metadata: matches!(cause, Some(Cause::LostMetadata | Cause::NewerManifest)),
+        ..Default::default()
+    }
+}
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct ControllerRecovery(Arc<Shared>);
+
+struct Shared {
+    config: ControllerConfig,
+    cluster_id: String,
+    raft: RaftHandle,
+    log: MetadataLog,
+    is_requested: bool,
+    promised: Mutex<u64>,
+    /// The address of the controller that has asked for the promise.
+    coordinator: Mutex<Option<String>>,
+    /// The addresses of the brokers that have called. Empty or old metadata lacks them.
+    callers: Mutex<BTreeMap<i32, String>>,
+}
+
+impl ControllerRecovery {
+    /// Call this before raft runs.
+    pub(crate) fn new(
+        config: &ControllerConfig,
+        cluster_id: &str,
+        raft: &RaftHandle,
+        log: &MetadataLog,
+    ) -> Self {
+        let index = log.image().index;
+        let is_requested = stopped::request_file(&config.data_dir, index).exists() && raft.suspend().is_ok();
+        ControllerRecovery(Arc::new(Shared {
+            config: config.clone(),
+            cluster_id: cluster_id.to_owned(),
+            raft: raft.clone(),
+            log: log.clone(),
+            is_requested,
+            promised: Mutex::new(index.timeline() + u64::from(is_requested)),
+            coordinator: Mutex::default(),
+            callers: Mutex::default(),
+        }))
     }
 
     pub fn node(&self) -> NodeId {
-        self.recovery.identity().node_id
+        self.0.config.node_id
+    }
+
+    pub fn endpoint(&self) -> &str {
+        &self.0.config.endpoint
+    }
+
+    /// Where to join the quorum of the promised timeline, if that is known.
+    pub fn coordinator(&self) -> Option<String> {
+        let endpoint = self.0.coordinator.lock().clone();
+        endpoint.filter(|_| self.is_superseded())
     }
 
     pub fn cluster_id(&self) -> &str {
-        &self.recovery.identity().cluster_id
+        &self.0.cluster_id
     }
 
-    /// Term and index of the last entry in its metadata log. The controller with the highest pair has lost the least.
-    pub fn last_entry(&self) -> (u64, MetadataOffset) {
-        let (index, term) = self.recovery.last();
-        (term, MetadataOffset(index))
+    pub fn image(&self) -> Image {
+        self.0.log.image()
     }
 
-    pub fn image(&self) -> &Image {
-        self.recovery.machine().image()
+    /// Whether `strom controller recover` has run before this start.
+    pub fn is_requested(&self) -> bool {
+        self.0.is_requested
     }
 
-    /// Makes this controller the only voter. Others can join it with empty disks.
-    pub fn recover_alone(self) -> Result<(), OpenError> {
-        let (image, (_, last)) = (self.image(), self.last_entry());
-        let generation = image.last_controller_generation().saturating_add(1);
-        let mut records = new_timeline(image, last);
-        records.extend(only_controller(image, self.node(), generation));
-        let index = last.in_next_timeline().get();
-        if image.feature_level() >= SAFE_MODE_LEVEL {
-            records.extend(safe_mode(index));
+    /// Removes the request of `strom controller recover`, which was made with this metadata.
+    pub fn forget_request(&self, image: &Image) {
+        if let Err(error) = std::fs::remove_file(stopped::request_file(&self.0.config.data_dir, image.index))
+        {
+            warn!(%error, "cannot remove the request for a recovery");
         }
-        let batch = v1::MetadataBatch {
-            records: records
-                .into_iter()
-                .map(|record| v1::MetadataRecord { record: Some(record) })
-                .collect(),
-            timestamp_ms: 0,
-            previous: None,
-        };
-        self.recovery
-            .become_sole_voter(generation, index, &batch.encode_to_vec().into())
     }
-}
 
-/// Raises all numbers that must not be assigned twice. These records are not a raft entry, so their size is not
-/// limited.
-fn new_timeline(image: &Image, last: MetadataOffset) -> Vec<Record> {
-    let mut records = vec![
-        Record::Cluster(v1::ClusterRecord {
-            cluster_id: image.cluster_id().to_owned(),
-            recovered_after: last.get(),
-        }),
-        Record::ProducerIds(v1::ProducerIdsRecord {
-            next_producer_id: image.next_producer_id().saturating_add(LOST_PRODUCER_IDS_MAX),
-            broker_id: -1,
-        }),
-    ];
-    let mut topics: BTreeMap<TopicId, Vec<v1::PartitionRecord>> = BTreeMap::new();
-    for (key, state) in image.partitions() {
-        let raised = PartitionState {
-            leader_epoch: LeaderEpoch(state.leader_epoch.get().saturating_add(LOST_EPOCHS_MAX)),
-            partition_epoch: PartitionEpoch(state.partition_epoch.get().saturating_add(LOST_EPOCHS_MAX)),
-            ..PartitionState::clone(state)
-        };
-        topics
-            .entry(key.topic_id)
-            .or_default()
-            .push(raised.to_record(key));
+    fn own_timeline(&self) -> u64 {
+        self.0.log.changes().borrow().timeline()
     }
-    let packs = topics.into_values();
-    records.extend(packs.map(|partitions| Record::Partitions(v1::PartitionsRecord { partitions })));
-    records
-}
 
-/// Ends the last leadership, whose later entries are lost, and pauses deletions until an operator has checked the cluster.
-fn safe_mode(index: u64) -> [Record; 2] {
-    let safe_mode = Some(v1::SafeMode {
-        cause: v1::safe_mode::Cause::Recovery.into(),
-        ..Default::default()
-    });
-    [
-        Record::Leadership(v1::LeadershipRecord { id: index }),
-        Record::SafeMode(v1::SafeModeRecord { safe_mode }),
-    ]
-}
+    /// The latest timeline that it has seen or promised.
+    pub(crate) fn timeline(&self) -> u64 {
+        self.own_timeline().max(*self.0.promised.lock())
+    }
 
-/// Removes all controllers but this one from the metadata.
-fn only_controller(image: &Image, own: NodeId, generation: u32) -> Vec<Record> {
-    let mut records = Vec::new();
-    let mut endpoint = None;
-    for known in image.controllers() {
-        if known.id.node == own {
-            endpoint = Some((known.endpoint.clone(), known.storage));
+    pub fn is_superseded(&self) -> bool {
+        self.timeline() > self.own_timeline()
+    }
+
+    pub(crate) fn check_current(&self) -> Result<(), Status> {
+        match self.is_superseded() {
+            true => Err(to_status(&service_error(
+                ErrorCode::ControllerUnavailable,
+                "a recovery has replaced this controller's quorum",
+            ))),
+            false => Ok(()),
         }
-        records.push(Record::RemoveController(v1::RemoveControllerRecord {
-            node_id: known.id.node.get(),
-            generation: known.id.generation,
-        }));
     }
-    if let Some((endpoint, storage)) = endpoint {
-        records.push(Record::Controller(v1::ControllerRecord {
-            node_id: own.get(),
-            generation,
-            storage_id: storage.as_bytes().to_vec().into(),
-            endpoint,
-            voter: true,
-            last_generation: 0,
-        }));
+
+    /// Another node has seen or promised this timeline. That proves nothing about a follower, which may only lag.
+    pub fn observe(&self, timeline: u64) {
+        if self.0.raft.status().borrow().ready_to_lead && timeline > self.timeline() {
+            // If this fails, the next call repeats it.
+            let _ = self.promise(timeline, None);
+        }
     }
-    records
+
+    /// Refuses the call of a broker that has left this controller's timeline.
+    pub(crate) fn check_broker(&self, id: i32, endpoint: &str, timeline: u64) -> Result<(), Status> {
+        let mut callers = self.0.callers.lock();
+        if callers.len() < CALLERS_MAX && (1..ENDPOINT_BYTES_MAX).contains(&endpoint.len()) {
+            endpoint.clone_into(callers.entry(id).or_default());
+        }
+        drop(callers);
+        self.observe(timeline);
+        self.check_current()
+    }
+
+    /// It may have heard of the timeline from a broker already. So only brokers decide between two recoveries.
+    pub fn promise(&self, timeline: u64, coordinator: Option<String>) -> Result<(), Status> {
+        let mut promised = self.0.promised.lock();
+        if timeline <= self.own_timeline() || timeline < *promised {
+            return Err(overtaken());
+        }
+        self.0.raft.suspend().map_err(stopping)?;
+        *promised = timeline;
+        *self.0.coordinator.lock() = coordinator;
+        warn!(timeline, "leaving the quorum, because a recovery replaces it");
+        Ok(())
+    }
+
+    pub async fn survey(&self) -> Result<v1::ControllerSurvey, Status> {
+        let (quorum, image) = (self.0.raft.describe().await.map_err(stopping)?, self.image());
+        let mut known = Vec::from_iter(
+            self.other_controllers(&image)
+                .map(|(_, endpoint)| endpoint.clone()),
+        );
+        known.extend(self.0.callers.lock().values().cloned());
+        Ok(v1::ControllerSurvey {
+            endpoint: self.0.config.endpoint.clone(),
+            known_endpoints: known,
+            ..controller_survey(&quorum, &image, self.timeline())
+        })
+    }
+
+    /// If this controller leads, the addresses of those that do not follow it. They may belong to a later quorum.
+    pub async fn silent_controllers(&self) -> BTreeSet<String> {
+        let (quorum, image) = (self.0.raft.describe().await.ok(), self.image());
+        let Some(quorum) =
+            quorum.filter(|it| it.status.ready_to_lead && image.feature_level() >= SAFE_MODE_LEVEL)
+        else {
+            return BTreeSet::new();
+        };
+        let follows = |node: NodeId| {
+            let mut members = quorum.voters.iter().chain(&quorum.learners);
+            members
+                .any(|member| member.node == node && member.last_contact.is_some_and(|age| age < SILENCE_MIN))
+        };
+        let silent = self.other_controllers(&image).filter(|(node, _)| !follows(*node));
+        silent.map(|(_, endpoint)| endpoint.clone()).collect()
+    }
+
+    fn other_controllers<'a>(&'a self, image: &'a Image) -> impl Iterator<Item = (NodeId, &'a String)> {
+        let configured = self
+            .0
+            .config
+            .voters
+            .iter()
+            .map(|(node, endpoint)| (*node, endpoint));
+        let members = image.controllers().map(|known| (known.id.node, &known.endpoint));
+        configured.chain(members).filter(|(node, _)| *node != self.node())
+    }
+
+    /// Begins the promised timeline. Returns when this controller leads it.
+    pub async fn begin_timeline(&self, first: &FirstSnapshot) -> Result<(), Status> {
+        let (start, index) = (new_quorum(first), first.image.index);
+        {
+            let promised = self.0.promised.lock();
+            if *promised != index.timeline() {
+                return Err(overtaken());
+            }
+            self.0.raft.become_sole_voter(start).map_err(stopping)?;
+        }
+        let mut status = self.0.raft.status();
+        let begun = status.wait_for(|status| status.applied >= index.get()).await;
+        begun.map(drop).map_err(|_| stopping(NodeStopped))
+    }
+}
+
+fn overtaken() -> Status {
+    Status::aborted("another recovery has begun")
+}
+
+fn stopping(error: NodeStopped) -> Status {
+    Status::unavailable(error.to_string())
 }

@@ -221,9 +221,7 @@ impl StateMachine for MetadataStateMachine {
     }
 
     fn snapshot(&self) -> Vec<Bytes> {
-        chunks(&self.image, self.log.shared.limits.chunk_bytes)
-            .map(|chunk| Bytes::from(chunk.encode_to_vec()))
-            .collect()
+        encode_snapshot(&self.image, self.log.shared.limits)
     }
 
     /// An older release stops at an entry with a feature level that it does not support, even if a later entry lowers
@@ -243,6 +241,11 @@ impl StateMachine for MetadataStateMachine {
         self.log.reset(self.image.clone());
         Ok(())
     }
+}
+
+pub(crate) fn encode_snapshot(image: &Image, limits: LogLimits) -> Vec<Bytes> {
+    let chunks = chunks(image, limits.chunk_bytes);
+    chunks.map(|chunk| Bytes::from(chunk.encode_to_vec())).collect()
 }
 
 /// Encodes the image in chunks of limited size, lazily.

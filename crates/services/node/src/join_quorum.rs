@@ -19,6 +19,8 @@ const VOTE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Clients for the other controllers.
 pub(crate) struct OtherControllers {
+    peers: Peers,
+    endpoints: Vec<String>,
     configured: ControllerClient,
     /// Uses the endpoints in this controller's metadata.
     from_metadata: ControllerClient,
@@ -28,13 +30,15 @@ impl OtherControllers {
     pub(crate) fn new(peers: &Peers, endpoints: &[String]) -> Self {
         let client = || ControllerClient::new(peers.clone(), endpoints.to_vec());
         OtherControllers {
+            peers: peers.clone(),
+            endpoints: endpoints.to_vec(),
             configured: client(),
             from_metadata: client(),
         }
     }
 }
 
-/// Keeps this node a member of the quorum. With `votes`, it also becomes a voter.
+/// Keeps this node a member of the quorum. With `votes`, or if a recovery has listed it, it also becomes a voter.
 ///
 /// A node that is removed but keeps running joins again as an observer. It does not become a voter, since an operator
 /// has removed it.
@@ -45,13 +49,15 @@ pub(crate) async fn join_quorum(
     stop: Shutdown,
 ) {
     let stay_member = async {
-        others.join(&admission).await;
-        if votes {
-            others.vote(&admission).await;
-        }
+        let mut is_new = true;
         loop {
-            until_removed(&admission).await;
+            let timeline = admission.image().index.timeline();
             others.join(&admission).await;
+            is_new |= admission.image().index.timeline() > timeline;
+            if (votes && std::mem::take(&mut is_new)) || admission.may_vote().await {
+                others.vote(&admission).await;
+            }
+            until_removed(&admission).await;
         }
     };
     tokio::select! {
@@ -60,10 +66,11 @@ pub(crate) async fn join_quorum(
     }
 }
 
-/// Returns when this node has not been a member, or has not known a leader, for [`REJOIN_DELAY`].
+/// Returns when this node has not been a member, or has not known a leader, for [`REJOIN_DELAY`]. After a recovery, it
+/// returns at once.
 async fn until_removed(admission: &Admission) {
     let mut last_member = Instant::now();
-    while last_member.elapsed() < REJOIN_DELAY {
+    while last_member.elapsed() < REJOIN_DELAY && !admission.recovery().is_superseded() {
         sleep(CHECK_INTERVAL).await;
         if admission.join_request().await.is_none() {
             last_member = Instant::now();
@@ -81,6 +88,10 @@ impl OtherControllers {
                 return;
             };
             self.from_metadata.follow(&admission.image());
+            if let Some(coordinator) = admission.recovery().coordinator() {
+                let endpoints = [&[coordinator][..], &self.endpoints].concat();
+                self.from_metadata = ControllerClient::new(self.peers.clone(), endpoints);
+            }
             std::mem::swap(&mut self.configured, &mut self.from_metadata);
             let call = self.configured.call(
                 JOIN_TIMEOUT,
@@ -104,7 +115,9 @@ impl OtherControllers {
     /// Returns when this node is a voter.
     async fn vote(&self, admission: &Admission) {
         let limit_ms = u32::try_from(VOTE_TIMEOUT.as_millis()).unwrap_or(0);
-        while let Some(request) = admission.vote_request(limit_ms).await {
+        while let Some(request) = admission.vote_request(limit_ms).await
+            && !admission.recovery().is_superseded()
+        {
             let call = self.configured.call(
                 VOTE_TIMEOUT + JOIN_TIMEOUT,
                 RetrySafety::Idempotent,

@@ -28,10 +28,12 @@ mod join_quorum;
 mod known_controllers_file;
 mod link_service;
 mod node;
+mod recovery;
 mod roles;
 
 pub use config::{ConfigError, NodeConfig, PerListener};
 pub use environment::Environment;
 pub use error::NodeError;
 pub use node::Node;
+pub use recovery::recovery_client;
 pub use strom_controller::SurvivingController;

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_broker::BrokerConfig;
-use strom_controller::{ControllerConfig, MetadataLog};
+use strom_broker::{BrokerConfig, BrokerRecovery};
+use strom_controller::{ControllerConfig, ControllerRecovery, MetadataLog};
 use strom_gateway::{GatewayConfig, KafkaListener, SchemaRegistryListener};
 use strom_grpc_client::{ControllerClient, LinkMonitor, Peers};
 use strom_metadata::{Image, log_directives_of};
@@ -25,6 +25,7 @@ use crate::error::NodeError;
 use crate::join_quorum::{OtherControllers, join_quorum};
 use crate::known_controllers_file::KnownControllersFile;
 use crate::link_service::{self, LinkService, LocalController};
+use crate::recovery::{self, RecoveryService};
 
 /// How long a controller waits for a locked database. A killed process holds the lock until its last thread has
 /// ended, and so does an earlier node in this process.
@@ -92,11 +93,13 @@ impl RoleStarter {
         if self.config.broker.is_some() || self.config.gateway.is_some() {
             self.monitor_links(&stages.grpc);
         }
-        if let Some(config) = self.config.controller.take() {
-            self.controller(config, &stages.controller).await?;
-        }
+        let controller = match self.config.controller.take() {
+            Some(config) => Some(self.controller(config, &stages.controller).await?),
+            None => None,
+        };
+        let recovery = self.serve_recovery(controller, &stages.grpc);
         if let Some(config) = self.config.broker.take() {
-            self.broker(config, &stages.broker).await?;
+            self.broker(config, recovery, &stages.broker).await?;
         }
         if let Some(config) = self.config.gateway.take() {
             self.gateway(config, kafka, schema_registry, &stages.gateway)?;
@@ -117,6 +120,21 @@ impl RoleStarter {
         });
     }
 
+    /// This begins before the broker starts, since it cannot register without a quorum.
+    fn serve_recovery(&self, controller: Option<ControllerRecovery>, stage: &TaskGroup) -> BrokerRecovery {
+        let broker = BrokerRecovery::default();
+        let service = RecoveryService::new(controller, broker.clone(), self.config.tls.clone());
+        self.services.add(recovery::SERVICES, &service.routes());
+        if let Some(coordinator) = service.coordinator() {
+            let probes = self.environment.probes.clone();
+            stage.spawn("recovery", OnFailure::Log, move |stop| async move {
+                Box::pin(coordinator.run(probes, stop)).await;
+                Ok::<(), Infallible>(())
+            });
+        }
+        broker
+    }
+
     fn monitor_links(&self, stage: &TaskGroup) {
         let has_tunnels = self.config.settings.bool("strom.network.tunnels.enable");
         let monitor = LinkMonitor::new(self.peers.clone(), self.environment.clock.clone(), has_tunnels);
@@ -131,7 +149,11 @@ impl RoleStarter {
         });
     }
 
-    async fn controller(&self, config: ControllerConfig, stage: &TaskGroup) -> Result<(), NodeError> {
+    async fn controller(
+        &self,
+        config: ControllerConfig,
+        stage: &TaskGroup,
+    ) -> Result<ControllerRecovery, NodeError> {
         let deadline = Instant::now() + LOCK_WAIT;
         let mut is_logged = false;
         let app = loop {
@@ -162,12 +184,13 @@ impl RoleStarter {
         }
         self.vote_on_settings(config.node_id, app.metadata(), stage);
         let admission = app.admission();
+        let recovery = admission.recovery().clone();
         self.on_control_threads(|| {
             stage.spawn("controller", OnFailure::Shutdown, move |stop| app.run(stop));
         });
-        let mut others = self.config.controllers.clone();
-        others.retain(|endpoint| endpoint != LOCAL_CONTROLLER);
-        if !others.is_empty() {
+        if !self.config.alone {
+            let mut others = self.config.controllers.clone();
+            others.retain(|endpoint| endpoint != LOCAL_CONTROLLER || self.config.controllers.len() == 1);
             let others = OtherControllers::new(&self.peers, &others);
             let votes = self.config.settings.bool("controller.quorum.auto.join.enable");
             stage.spawn("joining the quorum", OnFailure::Log, move |stop| async move {
@@ -175,7 +198,7 @@ impl RoleStarter {
                 Ok::<(), Infallible>(())
             });
         }
-        Ok(())
+        Ok(recovery)
     }
 
     fn vote_on_settings(&self, node: NodeId, metadata: MetadataLog, stage: &TaskGroup) {
@@ -194,7 +217,12 @@ impl RoleStarter {
         start()
     }
 
-    async fn broker(&self, mut config: BrokerConfig, stage: &TaskGroup) -> Result<(), NodeError> {
+    async fn broker(
+        &self,
+        mut config: BrokerConfig,
+        recovery: BrokerRecovery,
+        stage: &TaskGroup,
+    ) -> Result<(), NodeError> {
         config.log_filter = self.environment.log_filter.configured().map(str::to_owned);
         let configured = self.config.controllers.clone();
         let known_file = KnownControllersFile::read(&self.config.data_dir);
@@ -212,6 +240,7 @@ impl RoleStarter {
             metrics: self.environment.metrics.clone(),
             peers: self.peers.clone(),
             controller,
+            recovery,
             control: self.environment.control.clone(),
         };
         let shutdown = self.environment.shutdown.clone();
@@ -314,6 +343,7 @@ mod tests {
             strom_broker::SERVICES,
             strom_controller::SERVICES,
             link_service::SERVICES,
+            recovery::SERVICES,
         ]
         .concat();
         let names: BTreeSet<String> = offered.iter().map(|name| (*name).to_owned()).collect();

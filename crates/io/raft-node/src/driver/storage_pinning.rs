@@ -109,6 +109,9 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
 
     /// Checks an envelope's addresses and handles its hello. Returns the sender if its messages may be stepped.
     pub(super) fn receive(&mut self, envelope: &RaftEnvelope) -> Result<Option<RaftId>, DriverError> {
+        if self.is_suspended {
+            return Ok(None);
+        }
         let from = match self.check_addresses(envelope) {
             Ok(from) => from,
             Err(reason) => {

@@ -50,6 +50,10 @@ impl Controller for Service {
         request: Request<v1::RegisterBrokerRequest>,
     ) -> Answer<v1::RegisterBrokerReply> {
         let request = own(request, "RegisterBroker", |request| request.broker_id)?;
+        if self.inner.check_cluster(&request.cluster_id).is_ok() {
+            let recovery = &self.inner.recovery;
+            recovery.check_broker(request.broker_id, &request.endpoint, request.timeline)?;
+        }
         change!(self, request, RegisterBroker)
     }
 

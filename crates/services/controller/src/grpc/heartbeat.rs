@@ -63,6 +63,9 @@ async fn answer(
         let sent_by = (BrokerId(request.broker_id), BrokerEpoch(request.broker_epoch));
         caller.check_broker(sent_by.0, "BrokerHeartbeat")?;
         inner.check_cluster(&request.cluster_id)?;
+        inner
+            .recovery
+            .check_broker(request.broker_id, &request.endpoint, request.timeline)?;
         Ok((sent_by, inner.active.heartbeat(request).await))
     };
     // A confirmation can take longer than the time between two heartbeats.

@@ -26,6 +26,8 @@ impl Service {
     /// Adds a controller as a learner, at its own request.
     pub(super) async fn join(&self, request: v1::JoinQuorumRequest) -> Result<v1::JoinQuorumReply, Status> {
         self.inner.check_cluster(&request.cluster_id)?;
+        self.inner.recovery.observe(request.timeline);
+        self.inner.recovery.check_current()?;
         let level = self.inner.log.image().feature_level();
         if !FeatureRange::from_proto(request.features).contains(level) {
             return Err(self.refusal(service_error(

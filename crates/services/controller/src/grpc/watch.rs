@@ -54,6 +54,7 @@ impl Service {
         request: v1::WatchMetadataRequest,
     ) -> Result<ReceiverStream<Result<v1::MetadataUpdate, Status>>, Status> {
         self.inner.check_cluster(&request.cluster_id)?;
+        self.inner.recovery.check_current()?;
         let log = self.inner.log.clone();
         let image = log.image();
         let level = image.feature_level();
