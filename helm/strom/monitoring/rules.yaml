@@ -198,7 +198,7 @@ groups:
         annotations:
           manual: docs/operating/findings.md#balancer
           summary: "Broker {{ $labels.broker }} may have stray logs after a recovery of the controllers, so it gets no replicas."
-          description: "Follow the section After a recovery in the manual's page on controllers. It ends with the removal of keep.strays."
+          description: "Check the topics. Then end safe mode, or raise the feature level to 10. The broker moves the logs to the folder kept-logs."
       - alert: StromNoRoomForReplicas
         expr: max by (reason, broker) (strom_balancer_obstacle{job="strom",reason=~"disk_full"}) > 0
         for: 10m

@@ -51,7 +51,7 @@ pub enum Alarm {
         leader_log_start: Offset,
     },
     #[error(
-        "the copy of this compacted log must begin again, but its files are kept until keep.strays is removed"
+        "the copy of this compacted log must begin again, but its files are kept after a loss of metadata"
     )]
     CopyPaused,
     #[error("the log can no longer be written")]

@@ -157,6 +157,20 @@ impl Backup {
         }
     }
 
+    /// The metadata at the last restore point, for a recovery of the cluster that wrote it. `None` if there is none.
+    pub async fn last_metadata(&self) -> Result<Option<Image>, BackupError> {
+        let points = Vec::from_iter(self.restore_points().await?.into_iter().map(|(id, _)| id));
+        let Some(point) = self.newest_readable(&points).await? else {
+            return Ok(None);
+        };
+        let (copy, _) = self.metadata(point.metadata).await?;
+        let (index, records) = copy.into_snapshot(point.id, point.position);
+        let name = self.folder.name(BackupObjectId::Metadata(point.metadata));
+        Image::from_records(index, records)
+            .map(Some)
+            .map_err(|error| BackupError::Metadata { name, error })
+    }
+
     pub(crate) fn partition_folder(&self, partition: TopicIdPartition) -> PartitionFolder {
         PartitionFolder::new(&self.cluster_id, partition)
     }

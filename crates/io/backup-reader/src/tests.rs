@@ -202,6 +202,7 @@ impl TestBackup {
             ..Default::default()
         };
         let metadata = MetadataCopy {
+            recovery_records: Vec::new(),
             index: point.metadata,
             records: vec![v1::MetadataRecord {
                 record: Some(Record::Topic(topic)),

@@ -3,6 +3,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -27,6 +28,7 @@ pub struct MetadataCache {
     image: Arc<ArcSwap<Image>>,
     applied: watch::Receiver<MetadataOffset>,
     committed: watch::Sender<MetadataOffset>,
+    promised_timeline: Arc<AtomicU64>,
 }
 
 impl MetadataCache {
@@ -63,6 +65,11 @@ impl MetadataCache {
         });
     }
 
+    /// See [`WatchState::promise`].
+    pub fn promise(&self, timeline: u64) {
+        self.promised_timeline.fetch_max(timeline, Ordering::SeqCst);
+    }
+
     /// Whether the image lists every controller that may lead.
     pub fn knows_controllers(&self) -> bool {
         let (applied, committed) = (self.applied(), *self.committed.borrow());
@@ -85,6 +92,7 @@ pub struct MetadataWatcher {
     image: Arc<ArcSwap<Image>>,
     applied: watch::Sender<MetadataOffset>,
     committed: watch::Receiver<MetadataOffset>,
+    promised_timeline: Arc<AtomicU64>,
     changes: Option<mpsc::UnboundedSender<MetadataChange>>,
 }
 
@@ -100,6 +108,7 @@ impl MetadataWatcher {
             image: image.clone(),
             applied: applied_receiver,
             committed,
+            promised_timeline: Arc::default(),
         };
         (
             MetadataWatcher {
@@ -110,6 +119,7 @@ impl MetadataWatcher {
                 image,
                 applied,
                 committed: committed_receiver,
+                promised_timeline: cache.promised_timeline.clone(),
                 changes: None,
             },
             cache,
@@ -169,6 +179,7 @@ impl MetadataWatcher {
                     let message = message?.ok_or_else(|| WatchError::Stream("the controller closed the stream".into()))?;
                     let Some(update) = message.update else { continue };
                     let is_first = !self.state.is_up();
+                    self.state.promise(self.promised_timeline.load(Ordering::SeqCst));
                     let change = self.state.take(self.now(), update)?;
                     if is_first {
                         info!(%controller, "watching the metadata");

@@ -20,6 +20,8 @@ pub struct MetadataChange {
     pub delta: Arc<Delta>,
     /// The delta may cover many entries.
     pub is_snapshot: bool,
+    /// The entry that has made the change, unless it is a snapshot.
+    pub batch: Option<Arc<v1::MetadataBatch>>,
 }
 
 /// Why a watch ended.
@@ -50,6 +52,8 @@ pub enum WatchError {
     BeforeRegistration(BrokerEpoch),
     #[error("the controller's metadata does not continue that of this node")]
     Diverged,
+    #[error("the controller's metadata is from before a recovery")]
+    EarlierTimeline,
 }
 
 impl WatchError {
@@ -95,6 +99,7 @@ pub struct WatchState {
     applied: MetadataOffset,
     /// The epoch of this broker. Other nodes have none.
     broker_epoch: Option<BrokerEpoch>,
+    promised_timeline: u64,
     /// An entry did not apply to the image, so the next watch begins with a snapshot.
     needs_snapshot: bool,
     /// The parts of a snapshot received so far.
@@ -120,6 +125,7 @@ impl WatchState {
             image: Arc::new(Image::default()),
             applied: MetadataOffset(0),
             broker_epoch: None,
+            promised_timeline: 0,
             needs_snapshot: false,
             snapshot: Vec::new(),
             last_update: Mono(0),
@@ -135,6 +141,11 @@ impl WatchState {
     /// metadata. Replaying an old reassignment or retention setting would delete their records.
     pub fn begin_at_registration(&mut self, epoch: BrokerEpoch) {
         self.broker_epoch = Some(epoch);
+    }
+
+    /// Refuses the metadata of earlier timelines.
+    pub fn promise(&mut self, timeline: u64) {
+        self.promised_timeline = self.promised_timeline.max(timeline);
     }
 
     /// Sets the endpoints of all controllers.
@@ -196,6 +207,9 @@ impl WatchState {
 
     /// Applies the next update. `Some` = the image has changed. An error ends the watch.
     pub fn take(&mut self, now: Mono, update: Update) -> Result<Option<MetadataChange>, WatchError> {
+        if index_of(&update).timeline() < self.promised_timeline {
+            return Err(WatchError::EarlierTimeline);
+        }
         if let Some(epoch) = self.broker_epoch
             && !epoch.is_registered_by(index_of(&update))
         {
@@ -219,7 +233,7 @@ impl WatchState {
                 return Err(WatchError::Snapshot("it contains a delta"));
             }
             Update::Delta(delta) => {
-                self.apply(MetadataOffset(delta.index), &delta.batch.unwrap_or_default())?
+                self.apply(MetadataOffset(delta.index), delta.batch.unwrap_or_default())?
             }
             Update::CaughtUp(index) => {
                 self.applied = self.applied.max(MetadataOffset(index));
@@ -302,13 +316,13 @@ impl WatchState {
         }
         self.needs_snapshot = false;
         let delta = Delta::between(&self.image, &new);
-        Ok(self.changed(new, delta, true))
+        Ok(self.changed(new, delta, None))
     }
 
     fn apply(
         &mut self,
         index: MetadataOffset,
-        batch: &v1::MetadataBatch,
+        batch: v1::MetadataBatch,
     ) -> Result<Option<MetadataChange>, WatchError> {
         if index <= self.image.index {
             return Ok(None);
@@ -318,7 +332,7 @@ impl WatchState {
             return Err(WatchError::Diverged);
         }
         let mut image = Image::clone(&self.image);
-        let applied = image.apply(index, batch);
+        let applied = image.apply(index, &batch);
         // If this version cannot read the records, a snapshot does not help.
         let is_version = |error: &ImageError| {
             matches!(
@@ -328,15 +342,16 @@ impl WatchState {
         };
         self.needs_snapshot = applied.as_ref().is_err_and(|error| !is_version(error));
         let delta = applied?;
-        Ok(Some(self.changed(image, delta, false)))
+        Ok(Some(self.changed(image, delta, Some(batch))))
     }
 
-    fn changed(&mut self, image: Image, delta: Delta, is_snapshot: bool) -> MetadataChange {
+    fn changed(&mut self, image: Image, delta: Delta, batch: Option<v1::MetadataBatch>) -> MetadataChange {
         self.image = Arc::new(image);
         MetadataChange {
             image: self.image.clone(),
             delta: Arc::new(delta),
-            is_snapshot,
+            is_snapshot: batch.is_none(),
+            batch: batch.map(Arc::new),
         }
     }
 }

@@ -6,6 +6,7 @@ mod flusher;
 mod future_logs;
 mod housekeeping;
 pub(crate) mod meta;
+mod metadata_file;
 mod metadata_position;
 mod missing_logs;
 mod opening;
@@ -43,6 +44,7 @@ use meta::{KnownDirectory, MetaProperties};
 use writer::Writer;
 
 pub use damaged_logs::{DamagedLogFiles, SetAsideLog};
+pub use metadata_file::{MetadataFile, MetadataFrame};
 pub use scrubber::{ScrubStep, Scrubber};
 
 /// Number of locks that keep a log from being opened twice at once.
@@ -105,14 +107,23 @@ impl LogDir {
     }
 
     /// Stores the cluster's id and the epoch of the broker's registration. Fails if the directory belongs to another
-    /// cluster.
-    pub fn registered(&self, cluster_id: &str, epoch: BrokerEpoch) -> Result<(), LogError> {
+    /// cluster. With `has_all_positions`, the controllers have found the stored position in their metadata.
+    pub fn registered(
+        &self,
+        cluster_id: &str,
+        epoch: BrokerEpoch,
+        has_all_positions: bool,
+    ) -> Result<(), LogError> {
         let mut meta = self.meta.lock();
         meta.set_cluster_id(&self.shared.path, Some(cluster_id))?;
-        meta.set_broker_epoch(epoch);
-        // Controllers from before feature level 10 do not check the position.
-        let seen = self.metadata_position();
-        meta.keep_strays |= seen.is_some_and(|seen| epoch.is_registered_by(seen.index));
+        let may_have_lost = match self.metadata_position() {
+            Some(_) if has_all_positions => false,
+            // Controllers from before feature level 10 do not check the position.
+            Some(seen) if epoch.is_registered_by(seen.index) => true,
+            _ => meta.suggests_loss(epoch),
+        };
+        meta.keep_strays |= may_have_lost;
+        meta.broker_epoch = Some(epoch);
         match meta.write(&*self.shared.storage, &self.shared.path) {
             // A full disk must not keep a broker from starting. The next process then compares with an older epoch,
             // which works as well.

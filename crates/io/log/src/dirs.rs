@@ -118,11 +118,16 @@ impl LogDirs {
     }
 
     /// See [`LogDir::registered`]. From now on, each directory remembers the others.
-    pub fn registered(&self, cluster_id: &str, epoch: BrokerEpoch) -> Result<(), LogError> {
+    pub fn registered(
+        &self,
+        cluster_id: &str,
+        epoch: BrokerEpoch,
+        has_all_positions: bool,
+    ) -> Result<(), LogError> {
         let known = self.known();
         for dir in &self.dirs {
             dir.remember(known.clone());
-            match dir.registered(cluster_id, epoch) {
+            match dir.registered(cluster_id, epoch, has_all_positions) {
                 Err(error) if self.dirs.len() == 1 || matches!(error, LogError::MetaMismatch { .. }) => {
                     return Err(error);
                 }
@@ -131,6 +136,20 @@ impl LogDirs {
             }
         }
         Ok(())
+    }
+
+    /// See [`LogDir::seen_timeline`].
+    pub fn seen_timeline(&self) -> u64 {
+        self.dirs.iter().map(|dir| dir.seen_timeline()).max().unwrap_or(0)
+    }
+
+    /// See [`LogDir::promised_timeline`].
+    pub fn promised_timeline(&self) -> u64 {
+        self.dirs
+            .iter()
+            .map(|dir| dir.promised_timeline())
+            .max()
+            .unwrap_or(0)
     }
 
     /// Whether one of them [keeps strays](LogDir::keeps_strays).

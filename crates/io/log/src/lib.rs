@@ -39,7 +39,7 @@ pub use config::{
     AppendInfo, FollowerAppend, LeaderAppend, LogConfig, LogDirConfig, ReadChunk, SyncMode, TailChunk,
     disk_reserve,
 };
-pub use dir::{DamagedLogFiles, LogDir, ScrubStep, Scrubber, SetAsideLog};
+pub use dir::{DamagedLogFiles, LogDir, MetadataFile, MetadataFrame, ScrubStep, Scrubber, SetAsideLog};
 pub use dirs::{LogDirs, MissingDir};
 pub use error::{AppendError, LogError, ReadError};
 pub use log::{

@@ -88,6 +88,10 @@ pub type StorageLock = Box<dyn Any + Send + Sync>;
 pub trait Storage: Send + Sync + fmt::Debug {
     /// Opens a file for reading and writing. If `create` is set, a missing file is created.
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn StorageFile>>;
+    /// Creates a file that only its owner can read. It must not exist yet.
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn StorageFile>> {
+        self.open(path, true)
+    }
     /// Opens an existing file whose writes are durable when they return.
     fn open_durable(&self, path: &Path) -> io::Result<Arc<dyn DurableFile>> {
         Ok(Arc::new(SyncAfterWrite(self.open(path, false)?)))

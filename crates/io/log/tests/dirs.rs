@@ -39,7 +39,7 @@ impl Disks {
     /// Starts and stops the broker. Returns the index of each directory, with `!` for those that are offline.
     fn live(&self, disks: &str, epoch: i64) -> Vec<(u16, String)> {
         let dirs = self.open(disks).unwrap();
-        dirs.registered("the-cluster", BrokerEpoch(epoch)).unwrap();
+        dirs.registered("the-cluster", BrokerEpoch(epoch), false).unwrap();
         let disk = |path: &Path| {
             let disk = path.parent().unwrap().file_name().unwrap();
             disk.to_str().unwrap().to_owned()

@@ -28,6 +28,7 @@ struct ClockState {
     /// The feature level has a cluster time.
     needs_cluster_time: bool,
     is_paused: bool,
+    awaits_recovery: bool,
     cluster: Option<ClusterTime>,
     /// Since when no majority of the clocks has confirmed a time.
     disagreed_at: Option<Mono>,
@@ -79,6 +80,10 @@ impl ExpiryClock {
             (true, false) => info!("retention, compaction and expiry continue"),
             _ => {}
         }
+    }
+
+    pub(crate) fn follow_recovery(&self, awaits_recovery: bool) {
+        self.state.write().awaits_recovery = awaits_recovery;
     }
 
     /// Call this after the replicas have got the configs of a metadata change.
@@ -135,7 +140,7 @@ impl ExpiryClock {
     pub fn hold(&self) -> ExpiryHold {
         let state = *self.state.read();
         match state.cluster {
-            _ if state.is_paused || state.lacks_vote => ExpiryHold::All,
+            _ if state.is_paused || state.awaits_recovery || state.lacks_vote => ExpiryHold::All,
             Some(cluster) => cluster.hold,
             None if state.needs_cluster_time => ExpiryHold::All,
             None => ExpiryHold::None,

@@ -24,6 +24,7 @@ pub struct SharedLease {
     exchange: RwLock<GrantExchange>,
     gap_ended: Notify,
     released: watch::Sender<MetadataOffset>,
+    recovery_changes: watch::Sender<()>,
 }
 
 impl SharedLease {
@@ -34,6 +35,7 @@ impl SharedLease {
             exchange: RwLock::new(GrantExchange::new(LeaseTimes::DEFAULT)),
             gap_ended: Notify::new(),
             released: watch::Sender::default(),
+            recovery_changes: watch::Sender::default(),
         }
     }
 
@@ -51,7 +53,11 @@ impl SharedLease {
         let now = self.clock.mono();
         let is_pending = |exchange: &GrantExchange| exchange.grants.lease().state(now) == LeaseState::Pending;
         let was_pending = is_pending(&exchange);
+        let awaited_recovery = exchange.awaits_recovery();
         let result = update(&mut exchange);
+        if awaited_recovery != exchange.awaits_recovery() {
+            self.recovery_changes.send_replace(());
+        }
         if was_pending && !is_pending(&exchange) {
             self.metrics.lease_gap();
             self.gap_ended.notify_waiters();
@@ -61,6 +67,16 @@ impl SharedLease {
 
     pub fn update_grants<T>(&self, update: impl FnOnce(&mut Grants) -> T) -> T {
         self.update(|exchange| update(&mut exchange.grants))
+    }
+
+    /// See [`GrantExchange::promise`].
+    pub fn awaits_recovery(&self) -> bool {
+        self.read(GrantExchange::awaits_recovery)
+    }
+
+    /// Changes with [`awaits_recovery`](Self::awaits_recovery).
+    pub fn recovery_changes(&self) -> watch::Receiver<()> {
+        self.recovery_changes.subscribe()
     }
 
     pub fn is_in_gap(&self) -> bool {

@@ -14,12 +14,13 @@ mod replica_events;
 mod resignations;
 mod restoring_logs;
 mod strays;
+mod survey;
 #[cfg(test)]
 mod testing;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use strom_config::TopicConfig;
 use strom_grpc_client::MetadataChange;
@@ -51,6 +52,8 @@ pub struct Partitions {
     /// The logs have been recovered after a crash.
     recovered: AtomicBool,
     strays_swept: AtomicBool,
+    /// The latest timeline of the registration and of the applied metadata.
+    timeline: AtomicU64,
     dir_moves: DirMoves,
     reassignments: Reassignments,
     restoring: RestoringLogs,
@@ -77,6 +80,7 @@ impl Partitions {
             resigned: Mutex::default(),
             recovered: AtomicBool::new(false),
             strays_swept: AtomicBool::new(false),
+            timeline: AtomicU64::new(broker_epoch.timeline()),
             dir_moves: DirMoves::default(),
             reassignments: Reassignments::default(),
             restoring: RestoringLogs::default(),
@@ -121,7 +125,7 @@ impl Partitions {
         let clock = self.context.expiry_clock();
         clock.follow_metadata(image.feature_level() >= SAFE_MODE_LEVEL, is_paused);
         self.context.emit(PartitionEvent::MetadataChanged(change.clone()));
-        if image.index.timeline() > self.broker_epoch.timeline() {
+        if self.may_have_lost_metadata(change) {
             self.dirs.keep_strays();
         }
         self.apply_mirrors(image);
@@ -148,6 +152,7 @@ impl Partitions {
         }
         self.replace_damaged(image);
         self.retry_unopened(image);
+        self.enter_timeline(image);
         self.sweep_strays(image);
         self.forget_resignations(&delta.leader_changes);
     }
@@ -186,11 +191,11 @@ impl Partitions {
     }
 
     fn remove_logs(&self, image: &Image, mut keys: Vec<TopicIdPartition>) {
-        if self.dirs.keeps_strays() {
+        if self.dirs.keeps_strays() || self.begins_timeline(image) {
             let moved: Vec<_> = keys
                 .extract_if(.., |key| image.partition(*key).is_some())
                 .collect();
-            self.keep_moved_logs(&moved);
+            self.keep_moved_logs(image, &moved);
         }
         self.delete_logs(&keys);
     }
@@ -239,7 +244,8 @@ impl Partitions {
         if self.awaits_empty_start(image, key, state, dir) {
             return;
         }
-        let log = match dir.log(key, &topic, self.log_config(image, config)) {
+        let log_config = self.log_config(image, config);
+        let log = match dir.log(key, &topic, log_config) {
             Ok(log) => log,
             Err(error) if error.is_resource_shortage() => {
                 warn!(%topic, partition = key.partition, %error, "cannot open a log yet; its replica waits");
@@ -251,6 +257,10 @@ impl Partitions {
                 return;
             }
         };
+        // A survey may have opened the log with older metadata.
+        if log.config() != log_config {
+            log.set_config(log_config);
+        }
         let partition = self.new_partition(key, topic, config.clone(), log);
         partition.set_mirror_role(mirrors::mirror_role(image.mirrors(), key));
         partition.set_deletion_pending(image.is_deletion_pending(key.topic_id));

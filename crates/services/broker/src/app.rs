@@ -46,6 +46,7 @@ use crate::lifecycle::{
     AlterPartitions, BrokerPings, BrokerStatus, Handovers, Heartbeat, ask_for_grants,
     end_fetches_without_contact,
 };
+use crate::recovery::{BrokerRecovery, RecoveryParticipant};
 use crate::tasks::{
     Cleaner, GroupSampler, StoredPositions, alter_log_dirs, apply_metadata, checkpoint, compact,
     delete_old_records, report_health, report_load, report_status, run_coordinators, scrub,
@@ -83,6 +84,7 @@ pub struct Environment {
     /// A separate small runtime for heartbeats, metadata and ISR changes, so that they do not wait for client
     /// requests. Its blocking threads do the disk work of replication.
     pub control: Handle,
+    pub recovery: BrokerRecovery,
 }
 
 /// A broker that has opened its directories, is registered, and is ready to run.
@@ -104,6 +106,7 @@ pub struct App {
     backup: Backup,
     group_sampler: GroupSampler,
     certificates: CertificateExpiries,
+    recovery: Arc<RecoveryParticipant>,
 }
 
 impl App {
@@ -191,6 +194,7 @@ impl App {
             backup,
             group_sampler,
             certificates,
+            recovery,
             ..
         } = self;
         let (status, status_rx) = watch::channel(BrokerStatus::default());
@@ -215,7 +219,7 @@ impl App {
         let tasks = TaskGroup::detached(COMPONENT, failure.clone());
         let restores = Restores::new(broker.clone(), peers.clone());
         spawn(&tasks, "restores", |stop| restores.run(stop));
-        spawn_metadata(&control, &tasks, &broker, peers, watcher, changes);
+        spawn_metadata(&control, &tasks, &broker, &recovery, peers, (watcher, changes));
         spawn_on(&control, &tasks, "partition events", |stop| {
             sort_partition_events(partition_events, isr_changes, leaderships, stop)
         });
@@ -241,7 +245,7 @@ impl App {
         heartbeat_stop.trigger("the broker stops");
         finish_reports(reports, &shutdown).await;
         tasks.stop(TASKS_STOP_MAX).await;
-        closing::close(&broker).await?;
+        closing::close(&broker, &recovery.copies).await?;
         outcome
     }
 }
@@ -251,9 +255,9 @@ fn spawn_metadata(
     control: &Handle,
     tasks: &TaskGroup,
     broker: &Broker,
+    recovery: &RecoveryParticipant,
     peers: Peers,
-    watcher: MetadataWatcher,
-    received: mpsc::UnboundedReceiver<MetadataChange>,
+    (watcher, received): (MetadataWatcher, mpsc::UnboundedReceiver<MetadataChange>),
 ) {
     let _entered = control.enter();
     let (to_apply, changes) = mpsc::unbounded_channel();
@@ -264,7 +268,7 @@ fn spawn_metadata(
     };
     tasks.spawn("metadata watch", OnFailure::Shutdown, |stop| watcher.run(stop));
     spawn(tasks, "leader changes", |stop| handovers.run(received, stop));
-    let positions = StoredPositions::new(broker.clone());
+    let positions = StoredPositions::new(broker.clone(), recovery.copies.clone());
     spawn(tasks, "metadata positions", |stop| positions.clone().run(stop));
     spawn(tasks, "metadata changes", |stop| {
         apply_metadata(broker.clone(), positions, changes, stop)
@@ -366,6 +370,10 @@ async fn hand_over(
     mut status: watch::Receiver<BrokerStatus>,
 ) {
     shutdown.cancelled().await;
+    // No controller would answer, and the broker serves nothing.
+    if broker.context().lease().awaits_recovery() {
+        return;
+    }
     want.send_replace(true);
     let limit = broker.config().controlled_shutdown_max;
     match timeout(limit, status.wait_for(|status| status.may_shut_down)).await {
@@ -392,7 +400,7 @@ mod tests {
             let text = std::fs::read_to_string(path).unwrap();
             let services = text.lines().filter_map(|line| line.strip_prefix("service "));
             for service in services.filter_map(|rest| rest.split(' ').next()) {
-                let of_others = ["Controller", "Links", "Raft", "Security"].contains(&service);
+                let of_others = ["Controller", "Links", "Raft", "Recovery", "Security"].contains(&service);
                 let is_offered = SERVICES.contains(&format!("strom.v1.{service}").as_str());
                 assert_ne!(of_others, is_offered, "{service}");
             }

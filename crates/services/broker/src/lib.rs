@@ -7,6 +7,8 @@ mod error;
 mod exposition;
 mod grpc;
 mod lifecycle;
+mod recovery;
+mod stored_metadata;
 mod tasks;
 mod tiering;
 
@@ -15,4 +17,5 @@ mod tests;
 
 pub use app::{App, Environment, SERVICES};
 pub use error::BrokerError;
+pub use recovery::BrokerRecovery;
 pub use strom_broker_core::config::BrokerConfig;

@@ -11,4 +11,4 @@ pub(crate) use alter_partition::AlterPartitions;
 pub(crate) use grants::{BrokerPings, ask_for_grants, end_fetches_without_contact};
 pub(crate) use handover::Handovers;
 pub(crate) use heartbeat::{BrokerStatus, Heartbeat};
-pub(crate) use registration::register;
+pub(crate) use registration::{AWAITS_RECOVERY, directory_positions, register};

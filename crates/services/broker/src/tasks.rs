@@ -27,6 +27,6 @@ pub(crate) use retention::check as check_retention;
 pub(crate) use retention::delete_old_records;
 pub(crate) use scrub::scrub;
 pub(crate) use status_reports::report_status;
-pub(crate) use store_identity::verify_store;
+pub(crate) use store_identity::{access_during_recovery, verify_store};
 pub(crate) use stored_positions::StoredPositions;
 pub(crate) use upkeep::{checkpoint, checkpoint_now, tick};

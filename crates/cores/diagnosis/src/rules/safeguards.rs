@@ -70,10 +70,9 @@ fn newer_manifest() -> Finding {
         .evidence("The manifest of a partition was written after changes that the metadata lacks.")
         .symptom("Such partitions serve only the records on their disks, and upload nothing. The cluster is in safe mode.")
         .advice(
-            "All disks come from snapshots. Bring back the newest ones. If they are lost, stop the controllers, and give \
-             up the missing changes on one of them.",
+            "All disks come from snapshots. Bring back the newest ones. If they are lost, recover the cluster.",
         )
-        .command("strom controller recover")
+        .command("strom cluster recover")
 }
 
 fn lost_metadata(v1::SafeMode { broker_id, index, .. }: v1::SafeMode) -> Finding {
@@ -82,10 +81,10 @@ fn lost_metadata(v1::SafeMode { broker_id, index, .. }: v1::SafeMode) -> Finding
         .evidence(format!("Broker {broker_id} has seen entry {index} of another history."))
         .symptom("Such brokers keep all their logs and serve nothing. The cluster is in safe mode.")
         .advice(
-            "The disks of the controllers are empty or old copies. Bring back the newest ones. If they are lost, stop the \
-             controllers, and give up the missing changes on one of them.",
+            "The disks of the controllers are empty or old copies. Bring back the newest ones. If they are lost, recover \
+             the cluster.",
         )
-        .command("strom controller recover")
+        .command("strom cluster recover")
 }
 
 /// A single node that was off for some days is not reported.

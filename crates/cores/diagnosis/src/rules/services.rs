@@ -165,7 +165,7 @@ fn balancer(obstacle: &BalancerObstacle) -> Option<Finding> {
         "disk_full" => "Enlarge the volumes, add a broker, or lower the retention.",
         "no_report" | "unstable_broker" => "Look for the cause in the broker's log.",
         "wrong_report" => "Check the file system of its log directories.",
-        "stray_logs" => "Follow the section After a recovery in the manual's page on controllers.",
+        "stray_logs" => "Check the topics. Then end safe mode, or raise the feature level to 10.",
         "stalled" => "Check the brokers that get the replicas, and the throttle.",
         _ => return None,
     };

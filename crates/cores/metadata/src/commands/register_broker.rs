@@ -38,7 +38,7 @@ pub(super) fn register_broker(
     let before = builder.image.broker(new.id).cloned();
     if let Some(before) = &before {
         if before.incarnation == new.incarnation {
-            return Ok(reply(&builder.image, before.epoch.get(), &outdated));
+            return Ok(reply(&builder.image, before.epoch.get(), &outdated, &stored));
         }
         let alive = context.sessions.is_alive(before.id, before.epoch, context.now);
         // If both have the same volume, the new process holds the directory's lock. So the old process has ended.
@@ -75,14 +75,15 @@ pub(super) fn register_broker(
             setting_votes::count(builder, context, vote.as_ref())
         })
         .map_err(|error| broken(&error))?;
-    Ok(reply(&builder.image, PENDING_EPOCH, &outdated))
+    Ok(reply(&builder.image, PENDING_EPOCH, &outdated, &stored))
 }
 
-fn reply(image: &Image, broker_epoch: i64, outdated: &[LogDirectory]) -> Reply {
+fn reply(image: &Image, broker_epoch: i64, outdated: &[LogDirectory], stored: &DirectoryPositions) -> Reply {
     Reply::RegisterBroker(v1::RegisterBrokerReply {
         broker_epoch,
         cluster_id: image.cluster_id().to_owned(),
         has_more_directories: true,
+        has_all_positions: image.safeguards.lineage.has_all(stored.0.values().copied()),
         outdated_directory_ids: outdated.iter().map(|dir| uuid_bytes(&dir.id)).collect(),
     })
 }
@@ -125,7 +126,7 @@ fn lost_entry(seen_by: BrokerId, index: MetadataOffset) -> CommandError {
         ErrorCode::PolicyViolation,
         format!(
             "Broker {seen_by} has seen entry {index} of the metadata log, which the controllers lack. Their disks are empty or \
-             old copies. Bring back the newest disks, or give up the missing changes with: strom controller recover"
+             old copies. Bring back the newest disks, or run: strom cluster recover"
         ),
     )
 }

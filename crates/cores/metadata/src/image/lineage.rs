@@ -37,6 +37,12 @@ impl Lineage {
         self.last.is_some_and(|last| seen.index <= last.index) && !self.lacks(seen)
     }
 
+    /// Whether there are entries, and this history is known to have all of them.
+    pub fn has_all(&self, seen: impl Iterator<Item = MetadataPosition>) -> bool {
+        let mut seen = seen.peekable();
+        seen.peek().is_some() && seen.all(|seen| self.reaches(seen) && self.includes(seen))
+    }
+
     /// Whether this history goes back far enough to judge the entry.
     pub(super) fn reaches(&self, seen: MetadataPosition) -> bool {
         self.last.is_some() && seen.index >= self.first_index
@@ -129,6 +135,15 @@ mod tests {
         let long = lineage(true, (1..2_000).map(|id| (id, id * 10, id * 10 + 5)));
         assert_eq!(long.former.len(), LEADERSHIPS_MAX);
         assert!(!long.contradicts(at(3, 35)) && long.contradicts(at(1_500, 15_006)));
+    }
+
+    #[test]
+    fn only_remembered_entries_show_that_nothing_is_lost() {
+        let lineage = lineage(false, [(7, 5, 10), (9, 12, 20)]);
+        assert!(lineage.has_all([at(7, 10), at(9, 20)].into_iter()));
+        for seen in [vec![], vec![at(1, 4)], vec![at(7, 10), at(7, 11)]] {
+            assert!(!lineage.has_all(seen.into_iter()));
+        }
     }
 
     #[test]

@@ -246,3 +246,18 @@ fn only_a_gateway_follows_controllers_that_have_another_history() {
         assert_eq!(state.take(Mono(4), other).is_err(), is_broker);
     }
 }
+
+#[test]
+fn a_promise_refuses_earlier_timelines() {
+    let mut state = state();
+    state.take(Mono(1), part(5, vec![named("ours")], true)).unwrap();
+    state.promise(1);
+    assert!(matches!(
+        state.take(Mono(1), delta(6)),
+        Err(WatchError::EarlierTimeline)
+    ));
+    let next = MetadataOffset(5).in_next_timeline().get();
+    state
+        .take(Mono(1), part(next, vec![named("ours")], true))
+        .unwrap();
+}

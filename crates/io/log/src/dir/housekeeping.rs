@@ -36,6 +36,8 @@ struct State {
     /// Stray logs that will be deleted at `strays_due`.
     strays: Vec<PathBuf>,
     strays_due: Option<Instant>,
+    /// Stray logs that may still be needed.
+    held_strays: Vec<PathBuf>,
     are_strays_paused: bool,
 }
 
@@ -63,6 +65,12 @@ impl Housekeeper {
         let mut state = self.state.lock();
         state.strays_due = Instant::now().checked_add(delay);
         state.strays.extend(paths);
+    }
+
+    pub(crate) fn hold_strays(&self, is_held: impl Fn(&PathBuf) -> bool) {
+        let state = &mut *self.state.lock();
+        state.strays.append(&mut state.held_strays);
+        state.held_strays = state.strays.extract_if(.., |path| is_held(path)).collect();
     }
 
     pub(crate) fn pause_strays(&self, is_paused: bool) {

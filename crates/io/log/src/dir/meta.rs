@@ -32,8 +32,10 @@ pub(crate) struct MetaProperties {
     /// `broker.epoch`: the epoch of the last registration.
     pub(crate) broker_epoch: Option<BrokerEpoch>,
     /// `keep.strays`: the controllers have lost metadata, so a log without a partition may be the only copy of its
-    /// records. Only an operator can remove this line.
+    /// records.
     pub(crate) keep_strays: bool,
+    /// `promised.timeline`: a recovery has made the broker refuse the metadata of earlier timelines.
+    pub(crate) promised_timeline: u64,
     /// `directory.index`. Missing in the first directory of a broker.
     pub(crate) index: DirectoryIndex,
     /// `directory.N`: all directories that the broker was registered with, if there are several.
@@ -87,6 +89,7 @@ impl MetaProperties {
                 directory_id: Uuid::new_v4(),
                 broker_epoch: None,
                 keep_strays: false,
+                promised_timeline: 0,
                 index,
                 known: Vec::new(),
             },
@@ -120,12 +123,11 @@ impl MetaProperties {
         }
     }
 
-    /// Sets the epoch of a new registration. It is an index in the metadata log, so it falls only if that log was lost.
-    /// If the log was recovered, the epoch belongs to a later timeline.
-    pub(crate) fn set_broker_epoch(&mut self, epoch: BrokerEpoch) {
-        let has_lost = |last: BrokerEpoch| epoch <= last || epoch.timeline() > last.timeline();
-        self.keep_strays |= self.broker_epoch.is_some_and(has_lost);
-        self.broker_epoch = Some(epoch);
+    /// Whether the epoch of a new registration suggests lost metadata. It is an index in the metadata log, so it falls only
+    /// if that log was lost. If the log was recovered, the epoch belongs to a later timeline.
+    pub(crate) fn suggests_loss(&self, epoch: BrokerEpoch) -> bool {
+        self.broker_epoch
+            .is_some_and(|last| epoch <= last || epoch.timeline() > last.timeline())
     }
 
     pub(crate) fn write(&self, storage: &dyn Storage, dir: &Path) -> Result<(), LogError> {
@@ -141,6 +143,9 @@ impl MetaProperties {
         }
         if self.keep_strays {
             text.push_str("keep.strays=true\n");
+        }
+        if self.promised_timeline > 0 {
+            text.push_str(&format!("promised.timeline={}\n", self.promised_timeline));
         }
         if self.index != DirectoryIndex::FIRST {
             text.push_str(&format!("directory.index={}\n", self.index));
@@ -172,6 +177,7 @@ impl MetaProperties {
                 None => None,
             },
             keep_strays: value("keep.strays") == Some("true"),
+            promised_timeline: value("promised.timeline").unwrap_or("0").parse().ok()?,
             index: match value("directory.index") {
                 Some(index) => DirectoryIndex(index.parse().ok()?),
                 None => DirectoryIndex::FIRST,

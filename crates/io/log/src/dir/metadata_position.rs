@@ -3,9 +3,10 @@
 
 use std::path::Path;
 
-use strom_types::{MetadataOffset, MetadataPosition};
+use strom_types::{BrokerEpoch, MetadataOffset, MetadataPosition};
 
 use super::LogDir;
+use super::meta::MetaProperties;
 use crate::checksummed_text::{number, value, verified_lines, with_checksum};
 use crate::error::LogError;
 use crate::storage::{Storage, read_file, replace_file};
@@ -65,10 +66,46 @@ impl LogDir {
         *self.metadata_position.lock()
     }
 
+    /// The latest timeline of the metadata that the directory has seen.
+    pub fn seen_timeline(&self) -> u64 {
+        let registered = self.meta.lock().broker_epoch.map(BrokerEpoch::timeline);
+        let stored = self.metadata_position().map(|position| position.index.timeline());
+        registered.max(stored).unwrap_or(0)
+    }
+
+    /// The timeline of the last [promise](Self::promise), or 0.
+    pub fn promised_timeline(&self) -> u64 {
+        self.meta.lock().promised_timeline
+    }
+
+    /// Stores durably that the broker refuses the metadata of earlier timelines.
+    pub fn promise(&self, timeline: u64) -> Result<(), LogError> {
+        self.change_meta(|meta| meta.promised_timeline = meta.promised_timeline.max(timeline))
+    }
+
+    /// Changes `meta.properties`. After an error, this process keeps the old values.
+    pub(super) fn change_meta(&self, change: impl FnOnce(&mut MetaProperties)) -> Result<(), LogError> {
+        if !self.is_writable() {
+            return Err(LogError::DirFailed {
+                path: self.shared.path.clone(),
+                reason: "it is closed or offline".to_owned(),
+            });
+        }
+        let mut meta = self.meta.lock();
+        let mut changed = meta.clone();
+        change(&mut changed);
+        changed.write(&*self.shared.storage, &self.shared.path)?;
+        *meta = changed;
+        Ok(())
+    }
+
+    pub(super) fn is_writable(&self) -> bool {
+        self.failure().is_none() && self.lock.lock().is_some()
+    }
+
     /// Only one thread may call this. A full disk keeps its old position, and any other error fails the directory.
     pub fn store_metadata_position(&self, position: MetadataPosition) {
-        let is_usable = self.failure().is_none() && self.lock.lock().is_some();
-        if !is_usable || self.metadata_position() == Some(position) {
+        if !self.is_writable() || self.metadata_position() == Some(position) {
             return;
         }
         let MetadataPosition { leadership, index } = position;

@@ -8,9 +8,12 @@ use std::time::Duration;
 use strom_types::TopicIdPartition;
 use uuid::Uuid;
 
-use super::LogDir;
+use super::{LogDir, SetAsideLog};
 use crate::error::LogError;
 use crate::partition_dirs::{self, STRAY_SUFFIX, TRASH_SUFFIX};
+
+/// Nothing in this folder is deleted automatically.
+const KEPT_FOLDER: &str = "kept-logs";
 
 /// The directories that were renamed, and whether all could be.
 type MoveOutcome = (Vec<PathBuf>, Result<(), LogError>);
@@ -66,6 +69,48 @@ impl LogDir {
         self.inner.housekeeper.pause_strays(is_paused);
     }
 
+    /// Until the next call, deletes no stray logs of these partitions that are already set aside.
+    pub fn hold_strays(&self, is_held: impl Fn(TopicIdPartition) -> bool) {
+        self.inner.housekeeper.hold_strays(|path| {
+            let name = path.file_name().and_then(|name| name.to_str());
+            let id = name.and_then(|name| name.split('.').next()?.parse::<TopicIdPartition>().ok());
+            id.is_some_and(&is_held)
+        });
+    }
+
+    /// Moves these logs, and the strays that are set aside, into a folder where they stay. Then the directory no longer
+    /// [keeps strays](Self::keeps_strays). A failed directory does all this after the next start.
+    pub fn archive_strays(&self, ids: &[TopicIdPartition], damaged: &[SetAsideLog]) -> Result<(), LogError> {
+        if self.failure().is_some() {
+            self.meta.lock().keep_strays = false;
+            return Ok(());
+        }
+        self.keep_strays()?;
+        self.set_aside(ids, Duration::ZERO)?;
+        let (storage, folder) = (&*self.shared.storage, self.path().join(KEPT_FOLDER));
+        let contents = partition_dirs::list_partitions(storage, self.path())?;
+        let mut paths = contents.damaged;
+        paths.retain(|path| damaged.iter().any(|log| log.path == *path));
+        paths.extend(contents.strays);
+        if !paths.is_empty() {
+            let archive = || {
+                storage.create_dir(&folder)?;
+                storage.sync_dir(self.path())?;
+                for path in &paths {
+                    storage.rename(path, &folder.join(path.file_name().unwrap_or_default()))?;
+                }
+                storage.sync_dir(&folder)?;
+                storage.sync_dir(self.path())
+            };
+            archive().map_err(|error| LogError::io("move logs to", &folder, error))?;
+            tracing::warn!(
+                path = %folder.display(), logs = paths.len(),
+                "moved the logs that were kept after a loss of metadata; delete this folder if no topic lacks records"
+            );
+        }
+        self.change_meta(|meta| meta.keep_strays = false)
+    }
+
     /// Like [`move_out`](Self::move_out), for logs that may be read again. They get all their records first, and the
     /// renames are durable.
     pub(super) fn move_aside(&self, moves: &[(TopicIdPartition, PathBuf)]) -> Result<MoveOutcome, LogError> {
@@ -83,7 +128,7 @@ impl LogDir {
     }
 
     /// Whether the controllers have lost metadata, so that a log without a partition may be the only copy of its
-    /// records. An operator ends this state by removing `keep.strays` from `meta.properties`.
+    /// records. [`archive_strays`](Self::archive_strays) ends this state.
     pub fn keeps_strays(&self) -> bool {
         self.meta.lock().keep_strays
     }

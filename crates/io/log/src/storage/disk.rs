@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,6 +108,16 @@ impl Storage for DiskStorage {
             self.stalls.clone(),
             self.sender.clone(),
         )))
+    }
+
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn StorageFile>> {
+        OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path)?;
+        self.record_name(path);
+        Storage::open(self, path, false)
     }
 
     fn open_durable(&self, path: &Path) -> io::Result<Arc<dyn DurableFile>> {

@@ -287,6 +287,7 @@ mod tests {
             previous: None,
         };
         let metadata = MetadataCopy {
+            recovery_records: Vec::new(),
             index: point.metadata,
             records: Vec::new(),
         };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_grpc_client::MetadataChange;
+use strom_grpc_client::{BrokerSession, LongLeases, MetadataChange};
 use strom_metadata::{BrokerImage, Depositions, Image, LINKS_LEVEL, LeaderChange};
 use strom_proto::v1;
 use strom_replication::{Grant, Grantor, Grants, LeaseTimes};
@@ -13,6 +13,11 @@ pub struct GrantExchange {
     times: LeaseTimes,
     /// `None` before the first metadata.
     depositions: Option<Depositions>,
+    /// The latest timeline that the broker has seen or promised.
+    timeline: u64,
+    /// The timeline of the metadata that the replicas have applied.
+    applied_timeline: u64,
+    promised_timeline: u64,
 }
 
 impl GrantExchange {
@@ -21,6 +26,53 @@ impl GrantExchange {
             grants: Grants::default(),
             times,
             depositions: None,
+            timeline: 0,
+            applied_timeline: 0,
+            promised_timeline: 0,
+        }
+    }
+
+    /// The latest timeline that the broker has seen or promised.
+    pub fn timeline(&self) -> u64 {
+        self.timeline
+    }
+
+    pub fn registered(&mut self, epoch: BrokerEpoch) {
+        self.timeline = self.timeline.max(epoch.timeline());
+    }
+
+    /// The broker has no lease and gives no grants until it has [applied](Self::applied) metadata of this timeline.
+    pub fn promise(&mut self, timeline: u64) {
+        self.timeline = self.timeline.max(timeline);
+        self.promised_timeline = self.promised_timeline.max(timeline);
+        if self.awaits_recovery() {
+            self.grants.revoke();
+        }
+    }
+
+    /// Call this after the replicas have applied a change.
+    pub fn applied(&mut self, index: MetadataOffset) {
+        self.applied_timeline = index.timeline();
+    }
+
+    pub fn awaits_recovery(&self) -> bool {
+        self.applied_timeline < self.promised_timeline
+    }
+
+    /// Whether a reply must have no effect, because it is from an earlier timeline. Controllers of 0.4 name no index in
+    /// errors, so such a reply counts unless a recovery is running.
+    pub fn is_outdated(&self, reply: &v1::BrokerHeartbeatReply) -> bool {
+        match reply.metadata_offset {
+            0 => self.awaits_recovery(),
+            index => MetadataOffset(index).timeline() < self.timeline,
+        }
+    }
+
+    /// Receives the reply to a heartbeat that is not [outdated](Self::is_outdated). No other grant ends a revocation.
+    pub fn renew(&mut self, session: &BrokerSession, long_leases: &mut LongLeases, now: Mono) {
+        if !self.awaits_recovery() && session.committed.timeline() >= self.promised_timeline || session.fenced
+        {
+            session.renew(&mut self.grants, long_leases, now);
         }
     }
 
@@ -28,6 +80,7 @@ impl GrantExchange {
     /// change.
     pub fn follow(&mut self, own: BrokerId, change: &MetadataChange) {
         let MetadataChange { image, delta, .. } = change;
+        self.timeline = self.timeline.max(image.index.timeline());
         let deposed = delta.leader_changes.iter().map(|change| change.from);
         match self.depositions.as_mut().filter(|_| !change.is_snapshot) {
             Some(depositions) => depositions.record(image.index, deposed),
@@ -59,7 +112,10 @@ impl GrantExchange {
             let broker = image.broker(BrokerId(asked.broker_id))?;
             (!broker.fenced && broker.epoch.get() == asked.broker_epoch).then_some(broker.id)
         });
-        let depositions = self.depositions.as_ref().filter(|_| self.grants.is_short());
+        let depositions = self
+            .depositions
+            .as_ref()
+            .filter(|_| self.grants.is_short() && !self.awaits_recovery());
         let lease = self.grants.lease();
         let contact_age = match lease.interval() {
             // A long lease is renewed so rarely that gateways would step aside between two heartbeats.
@@ -79,7 +135,8 @@ impl GrantExchange {
 
     /// Receives the verified reply of another broker.
     pub fn answered(&mut self, sent_at: Mono, reply: &v1::BrokerPingReply, now: Mono) {
-        if let Some(deposed_at) = reply.deposed_at.map(MetadataOffset) {
+        let is_current = MetadataOffset(reply.metadata_offset).timeline() >= self.promised_timeline;
+        if let Some(deposed_at) = reply.deposed_at.map(MetadataOffset).filter(|_| is_current) {
             let grant = Grant {
                 sent_at,
                 round_trip: now.since(sent_at),
@@ -99,4 +156,30 @@ pub fn is_planned(image: &Image, change: &LeaderChange) -> bool {
             .broker(change.from)
             .is_some_and(|broker| !broker.fenced && !broker.demoted)
         && state.is_some_and(|state| state.leader.is_some() && !state.recovering)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_promise_ends_the_lease_until_the_replicas_are_in_its_timeline() {
+        let renews = |exchange: &mut GrantExchange, committed| {
+            let session = BrokerSession {
+                committed,
+                deposed_at: Some(MetadataOffset(0)),
+                ..Default::default()
+            };
+            exchange.renew(&session, &mut LongLeases::default(), Mono(0));
+            exchange.grants.lease().has_contact(Mono(0))
+        };
+        let (old, new) = (MetadataOffset(5), MetadataOffset(5).in_next_timeline());
+        let mut exchange = GrantExchange::new(LeaseTimes::DEFAULT);
+        assert!(renews(&mut exchange, old));
+        exchange.promise(1);
+        assert!(!renews(&mut exchange, old) && !renews(&mut exchange, new));
+        assert!(exchange.is_outdated(&v1::BrokerHeartbeatReply::default()));
+        exchange.applied(new);
+        assert!(!renews(&mut exchange, old) && renews(&mut exchange, new));
+    }
 }

@@ -116,8 +116,10 @@ impl Partitions {
     /// metadata that may be incomplete. Waits for the disk.
     pub(crate) fn release_set_aside(&self, image: &Image) {
         let is_current = self.broker_epoch.is_registered_by(image.index);
-        let may_delete =
-            is_current && !pauses_deletion(&self.config.settings, image) && !self.dirs.keeps_strays();
+        let may_delete = is_current
+            && !pauses_deletion(&self.config.settings, image)
+            && !self.context.lease().awaits_recovery()
+            && !self.dirs.keeps_strays();
         let mut uncertain = Vec::new();
         for dir in self.dirs.online() {
             for old in dir.damaged().set_aside_logs() {

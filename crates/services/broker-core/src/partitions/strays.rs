@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use strom_metadata::Image;
+use strom_log::LogDir;
+use strom_metadata::{Image, PartitionState, SAFE_MODE_LEVEL};
 use strom_types::{TopicId, TopicIdPartition};
 use tracing::{error, warn};
 
@@ -20,43 +21,71 @@ impl Partitions {
     /// - If a partition is assigned here again, that is a later change. By then its old log has been set aside, and
     ///   the new replica begins empty and outside the ISR, as any added replica does.
     /// - Controllers that have lost metadata continue with lower indexes (after a reset or from an old copy) or in
-    ///   another timeline (after a recovery). The directory detects this by the broker epoch, and keeps all logs
-    ///   until an operator decides.
-    /// - In safe mode, the logs that are set aside stay on the disk.
+    ///   another timeline (after a recovery). Unless their lineage has its position, the directory then keeps all logs.
+    /// - Logs that are set aside stay on the disk in safe mode, during a recovery, and until their partitions are in sync.
     pub(super) fn sweep_strays(&self, image: &Image) {
-        let is_paused = pauses_deletion(&self.config.settings, image);
+        let (is_paused, lease) = (
+            pauses_deletion(&self.config.settings, image),
+            self.context.lease(),
+        );
+        let has_safe_mode = image.feature_level() >= SAFE_MODE_LEVEL;
+        let is_current = self.broker_epoch.is_registered_by(image.index) && !lease.awaits_recovery();
+        self.pause_stray_deletion(true);
+        if is_current && self.dirs.cluster_id().is_some_and(|id| id == image.cluster_id()) {
+            if has_safe_mode && !is_paused && self.dirs.keeps_strays() {
+                self.archive_kept_logs(image);
+            }
+            if !self.strays_swept.swap(true, Ordering::Relaxed) {
+                self.set_strays_aside(image);
+            }
+        }
+        for dir in self.dirs.all() {
+            let is_kept = dir.keeps_strays();
+            let is_needed = |key| is_kept || image.partition(key).is_some_and(|state| !is_in_sync(state));
+            dir.hold_strays(|key| has_safe_mode && is_needed(key));
+        }
+        // The lease's lock keeps this from undoing a concurrent promise.
+        lease.read(|exchange| self.pause_stray_deletion(is_paused || exchange.awaits_recovery()));
+    }
+
+    pub(super) fn pause_stray_deletion(&self, is_paused: bool) {
         for dir in self.dirs.all() {
             dir.pause_stray_deletion(is_paused);
         }
-        let is_current = self.broker_epoch.is_registered_by(image.index);
-        let ours = self.dirs.cluster_id().is_some_and(|id| id == image.cluster_id());
-        if !is_current || !ours || self.strays_swept.swap(true, Ordering::Relaxed) {
-            return;
-        }
+    }
+
+    pub(super) fn stray_delay(&self, image: &Image) -> Duration {
         let delay = self.topic_config(image, TopicId::ZERO).file_delete_delay_ms;
-        let delay = Duration::from_millis(u64::try_from(delay).unwrap_or(0));
+        Duration::from_millis(u64::try_from(delay).unwrap_or(0))
+    }
+
+    /// The old log of a replica that moved to another directory is a stray log, too, unless the new directory is offline or
+    /// its log is missing or damaged.
+    pub(super) fn belongs_in(&self, dir: &Arc<LogDir>, image: &Image, key: TopicIdPartition) -> bool {
+        self.assigned(image, key).is_some_and(|state| {
+            let home = self
+                .home(key, state)
+                .filter(|home| !home.is_missing(key) && !self.context.damaged_logs().contains(key));
+            dir.future_source(key).is_some()
+                || home.is_none_or(|home| Arc::ptr_eq(home, dir))
+                || self
+                    .get(key)
+                    .is_some_and(|partition| partition.log().data_dir() == dir.path())
+        })
+    }
+
+    fn set_strays_aside(&self, image: &Image) {
+        let delay = self.stray_delay(image);
         for dir in self.dirs.online() {
-            // The old log of a replica that moved to another directory is a stray log, too, unless the new directory
-            // is offline or its log is missing or damaged.
-            let belongs_here = |key: &TopicIdPartition| {
-                let ours = image
-                    .partition(*key)
-                    .filter(|state| state.replicas.contains(&self.config.broker_id));
-                ours.is_some_and(|state| {
-                    let home = self
-                        .home(*key, state)
-                        .filter(|home| !home.is_missing(*key) && !self.context.damaged_logs().contains(*key));
-                    dir.future_source(*key).is_some() || home.is_none_or(|home| Arc::ptr_eq(home, dir))
-                })
-            };
+            let belongs_here = |key: &TopicIdPartition| self.belongs_in(dir, image, *key);
             let mut strays = dir.partition_ids();
             strays.retain(|key| !belongs_here(key));
             if dir.keeps_strays() {
                 if !strays.is_empty() {
                     warn!(
                         path = %dir.path().display(), logs = strays.len(),
-                        "stray logs are kept, since the controllers have lost metadata. Once all topics are as they should be, remove \
-                        keep.strays from meta.properties"
+                        "stray logs are kept, since the controllers have lost metadata. At feature level 10 and outside safe \
+                        mode, they move to the folder kept-logs"
                     );
                 }
                 continue;
@@ -74,6 +103,10 @@ impl Partitions {
         }
         self.resume_dir_moves();
     }
+}
+
+fn is_in_sync(state: &PartitionState) -> bool {
+    state.leader.is_some() && state.replicas.iter().all(|id| state.isr.contains(id))
 }
 
 #[cfg(test)]

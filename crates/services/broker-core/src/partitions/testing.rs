@@ -17,6 +17,7 @@ pub(super) fn apply_image(partitions: &Partitions, current: &mut Image, image: I
     *current = image.clone();
     partitions.apply(&MetadataChange {
         is_snapshot: false,
+        batch: None,
         image: Arc::new(image),
         delta,
     });

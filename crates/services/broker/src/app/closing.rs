@@ -14,6 +14,7 @@ use strom_types::BrokerEpoch;
 use tokio::time::sleep;
 
 use crate::error::BrokerError;
+use crate::stored_metadata::StoredMetadata;
 use crate::tasks::checkpoint_now;
 
 /// Time limit for closing a failed log directory.
@@ -21,13 +22,13 @@ const CLOSE_AFTER_FAILURE_MAX: Duration = Duration::from_secs(2);
 
 /// Stops all replicas and closes the directories with the marker for a clean shutdown. A directory that failed
 /// earlier is ignored if others are still in service.
-pub(super) async fn close(broker: &Broker) -> Result<(), BrokerError> {
+pub(super) async fn close(broker: &Broker, copies: &[Arc<StoredMetadata>]) -> Result<(), BrokerError> {
     broker.context().revoke_lease();
-    let dirs = broker.dirs();
-    let served: Vec<_> = match dirs.online().count() {
-        0 => dirs.all().to_vec(),
-        _ => dirs.online().cloned().collect(),
-    };
+    let mut served = copies.to_vec();
+    served.retain(|copy| copy.dir.failure().is_none());
+    if served.is_empty() {
+        served = copies.to_vec();
+    }
     let (partitions, checkpoint) = (broker.partitions().clone(), broker.clone());
     let stopped = tokio::task::spawn_blocking(move || {
         partitions
@@ -41,21 +42,27 @@ pub(super) async fn close(broker: &Broker) -> Result<(), BrokerError> {
     let closed = join_all(
         served
             .into_iter()
-            .map(|dir| close_dir(dir, epoch, stopped.clone())),
+            .map(|copy| close_dir(copy, epoch, stopped.clone())),
     )
     .await;
     closed.into_iter().collect()
 }
 
 async fn close_dir(
-    dir: Arc<LogDir>,
+    copy: Arc<StoredMetadata>,
     epoch: BrokerEpoch,
     stopped: impl Future<Output = ()>,
 ) -> Result<(), BrokerError> {
-    let closing = dir.clone();
+    let dir = copy.dir.clone();
+    let store_and_close = move || {
+        if copy.dir.failure().is_none() {
+            copy.write(false);
+        }
+        copy.dir.close(epoch)
+    };
     let close = async {
         stopped.await;
-        join(tokio::task::spawn_blocking(move || closing.close(epoch))).await
+        join(tokio::task::spawn_blocking(store_and_close)).await
     };
     tokio::select! {
         closed = close => Ok(closed?),

@@ -21,7 +21,7 @@ use strom_broker_core::replication::{self, Replication};
 use strom_broker_core::share::{ShareGroupParts, ShareGroups, ShareMetrics};
 use strom_broker_core::transactions::{self, Cluster, RemoteCoordinators, TransactionMetrics};
 use strom_broker_mirrors::BrokerMirrors;
-use strom_grpc_client::{CallError, MetadataWatcher, Peers};
+use strom_grpc_client::{MetadataWatcher, Peers};
 use strom_log::{LogDirConfig, LogDirs};
 use strom_object_store::{Access, ObjectStore};
 use strom_tasks::Shutdown;
@@ -33,6 +33,7 @@ use super::{App, COMPONENT, Environment};
 use crate::error::BrokerError;
 use crate::exposition;
 use crate::lifecycle::register;
+use crate::recovery::RecoveryParticipant;
 use crate::tasks::GroupSampler;
 use crate::tiering::RemoteLogs;
 
@@ -50,6 +51,7 @@ struct OpenedBroker {
     partitions: Arc<Partitions>,
     events: Arc<LogEvents>,
     backpressure: AppendBackpressure,
+    recovery: Arc<RecoveryParticipant>,
     partition_events: mpsc::UnboundedReceiver<PartitionEvent>,
 }
 
@@ -70,10 +72,17 @@ impl App {
         let dirs = LogDirs::open(&config.data_dirs, &log_dir_config(&config), |dir| {
             events.listener(dir)
         })?;
-        let dirs = Arc::new(dirs);
-        let refused = |error: &CallError| environment.probes.set_not_ready(COMPONENT, error.to_string());
-        let registration = register(&environment.controller, &config, &dirs, refused).await?;
-        dirs.registered(&registration.cluster_id, registration.epoch)?;
+        let (config, dirs, clock) = (Arc::new(config), Arc::new(dirs), environment.clock.clone());
+        let recovery = environment
+            .recovery
+            .open(config.clone(), clock, dirs.clone(), object_store.as_ref());
+        let not_ready = |reason: String| environment.probes.set_not_ready(COMPONENT, reason);
+        let registration = register(&environment.controller, &config, &dirs, not_ready).await?;
+        dirs.registered(
+            &registration.cluster_id,
+            registration.epoch,
+            registration.has_all_positions,
+        )?;
         let checkpointed = dirs.high_watermarks()?.into_iter().collect();
         let remote_storage = object_store.map(|store| {
             Arc::new(RemoteStorage::new(
@@ -84,7 +93,6 @@ impl App {
         });
         let (context, partition_events) =
             BrokerContext::new(environment.clock.clone(), metrics, checkpointed, remote_storage);
-        let config = Arc::new(config);
         let partitions = Arc::new(Partitions::new(
             config.clone(),
             registration.epoch,
@@ -101,25 +109,28 @@ impl App {
             partitions,
             events,
             partition_events,
+            recovery: recovery.clone(),
         };
-        opened.into_app(environment)
+        let app = opened.into_app(environment)?;
+        let broker = app.broker.clone();
+        recovery.attach(broker).await;
+        Ok(app)
     }
 }
 
 impl OpenedBroker {
     fn into_app(self, environment: Environment) -> Result<App, BrokerError> {
         let (controller, peers) = (environment.controller.clone(), environment.peers.clone());
-        let client = format!("broker {}", self.config.broker_id);
-        let (watcher, metadata) = MetadataWatcher::new(controller.clone(), client);
+        let id = self.config.broker_id;
+        let (watcher, metadata) = MetadataWatcher::new(controller.clone(), format!("broker {id}"));
         let (watcher, changes) = watcher.for_broker(self.epoch);
         let images = images(&metadata);
         let replication = self.replication(&environment, images.clone());
-        let producer_ids = ProducerIds::new(controller.clone(), self.config.broker_id, self.epoch);
-        let producer_ids = Arc::new(producer_ids);
+        let producer_ids = Arc::new(ProducerIds::new(controller.clone(), id, self.epoch));
         let (group_metrics, transaction_metrics) = coordinator_metrics(&environment);
         let (transactions, transaction_tasks) =
             transactions::Coordinators::new(transactions::CoordinatorParts {
-                broker: self.config.broker_id,
+                broker: id,
                 settings: &self.config.settings,
                 metrics: transaction_metrics,
                 cluster: Cluster::new(images.clone(), metadata.changes(), self.context.clone()),
@@ -173,6 +184,7 @@ impl OpenedBroker {
             transactions: verifier,
             transaction_tasks,
             replication,
+            recovery: self.recovery,
         };
         exposition::register(&environment.metrics, &app.broker, group_metrics, ends);
         Ok(app)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::OptionFuture;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::CommittedMetadata;
+use strom_broker_core::lease::GrantExchange;
 use strom_broker_core::log_reports::LogReporter;
 use strom_grpc_client::{
     BrokerSession, ControllerClient, HeartbeatAnswer, LongLeases, RefusedConnections, WrongNode,
@@ -168,6 +169,11 @@ impl Heartbeat {
                         }),
                     };
                     self.update_session(&session, long_leases);
+                    if session.is_ahead {
+                        // An emptied controller may lead a cluster of its own.
+                        sleep(WAITING_INTERVAL).await;
+                        return Err("the controller lacks metadata".into());
+                    }
                     let lease = self.broker.context().now_with_lease().lease;
                     let wanted = session.interval(&lease, *self.want_shutdown.borrow(), WAITING_INTERVAL);
                     if wanted != tick.period() {
@@ -229,6 +235,10 @@ impl Heartbeat {
         if wrong_node.is_none() {
             refusals.reached(controller);
         }
+        let lease = self.broker.context().lease();
+        if lease.read(|exchange| exchange.is_outdated(&reply)) {
+            return Err("the controller's metadata is from before a recovery".into());
+        }
         let answer = HeartbeatAnswer::new(&reply, wrong_node);
         logs.begin(&self.broker, reply.log_queries);
         Ok(answer)
@@ -267,6 +277,8 @@ impl Heartbeat {
             wall_ms: Some(self.broker.clock().wall().0),
             store_id: store_id.map_or_else(Vec::new, Vec::from).into(),
             other_run: storage.and_then(|storage| *storage.other_run.borrow()),
+            timeline: self.broker.context().lease().read(GrantExchange::timeline),
+            endpoint: config.endpoint.clone(),
         }
     }
 
@@ -310,7 +322,7 @@ impl Heartbeat {
             clock.follow_cluster(time, session.is_time_agreed);
         }
         let lease = self.broker.context().lease();
-        lease.update_grants(|grants| session.renew(grants, long_leases, self.broker.clock().mono()));
+        lease.update(|exchange| exchange.renew(session, long_leases, self.broker.clock().mono()));
         let status = BrokerStatus {
             unfenced: !session.fenced,
             may_shut_down: session.may_shut_down,

@@ -18,26 +18,26 @@ use crate::error::BrokerError;
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+/// Why a broker serves nothing after it has promised a timeline.
+pub(crate) const AWAITS_RECOVERY: &str =
+    "a recovery has begun. If it was interrupted, run strom cluster recover again";
+
 /// The registration of this broker process.
 #[derive(Clone, Debug)]
 pub(crate) struct Registration {
     pub epoch: BrokerEpoch,
     pub cluster_id: String,
+    /// The metadata has all positions that the directories have stored.
+    pub has_all_positions: bool,
 }
 
-/// Registers the broker, retrying until the controllers are reachable. `Err` = they reject it permanently.
-pub(crate) async fn register(
-    controller: &ControllerClient,
-    config: &BrokerConfig,
-    dirs: &LogDirs,
-    report_refusal: impl Fn(&CallError),
-) -> Result<Registration, BrokerError> {
+/// Each request has a new incarnation id.
+fn new_request(config: &BrokerConfig, dirs: &LogDirs) -> v1::RegisterBrokerRequest {
     let mut directories: Vec<_> = dirs.all().iter().map(|dir| directory(dir)).collect();
     directories.extend(dirs.missing().iter().filter_map(missing));
     directories.sort_by_key(|dir| dir.index);
     let more_directories = directories.split_off(1.min(directories.len()));
-    let has_more = !more_directories.is_empty();
-    let request = v1::RegisterBrokerRequest {
+    v1::RegisterBrokerRequest {
         // Sent even if no cluster id is configured, so that the controllers reject a broker with another cluster's
         // data.
         cluster_id: dirs.cluster_id().unwrap_or_default(),
@@ -51,9 +51,30 @@ pub(crate) async fn register(
         previous_clean_epoch: dirs.clean_shutdown_epoch().map_or(-1, BrokerEpoch::get),
         features: Some(SUPPORTED_FEATURES.to_proto()),
         setting_vote: Some(setting_vote(config)),
-    };
+        timeline: dirs.seen_timeline(),
+    }
+}
+
+/// Registers the broker, retrying until the controllers are reachable. `Err` = they reject it permanently.
+pub(crate) async fn register(
+    controller: &ControllerClient,
+    config: &BrokerConfig,
+    dirs: &LogDirs,
+    report_obstacle: impl Fn(String),
+) -> Result<Registration, BrokerError> {
+    let mut request = new_request(config, dirs);
+    let has_more = !request.more_directories.is_empty();
+    let awaits_recovery = || dirs.promised_timeline() > dirs.seen_timeline();
+    // An emptied controller may lead a cluster of its own. Hints would lead back to it, so each one gets its turn.
+    let mut endpoints = controller.endpoints().into_iter().cycle();
+    let mut try_next =
+        || controller.switch_controller(&controller.target(), &endpoints.next().unwrap_or_default());
     let mut logged = None;
     loop {
+        request.timeline = request.timeline.max(dirs.promised_timeline());
+        if awaits_recovery() {
+            report_obstacle(AWAITS_RECOVERY.to_owned());
+        }
         // The incarnation id makes retries idempotent.
         let call = controller.call(
             CALL_TIMEOUT,
@@ -62,6 +83,12 @@ pub(crate) async fn register(
             |mut stub, request| async move { stub.register_broker(request).await },
         );
         match call.await {
+            Ok(reply) if BrokerEpoch(reply.broker_epoch).timeline() < dirs.promised_timeline() => {
+                // The recovered metadata may have this incarnation, and would return the same epoch.
+                request = new_request(config, dirs);
+                try_next();
+                sleep(RETRY_PAUSE).await;
+            }
             Ok(reply) if has_more && !reply.has_more_directories => {
                 return Err(BrokerError::SeveralDirectories);
             }
@@ -75,6 +102,7 @@ pub(crate) async fn register(
                 return Ok(Registration {
                     epoch: BrokerEpoch(reply.broker_epoch),
                     cluster_id: reply.cluster_id,
+                    has_all_positions: reply.has_all_positions,
                 });
             }
             Err(error @ CallError::Refused(_)) if is_final(error.code()) => {
@@ -87,7 +115,8 @@ pub(crate) async fn register(
                     warn!(%error, "cannot register with the controllers yet; retrying");
                 }
                 if is_ahead {
-                    report_refusal(&error);
+                    report_obstacle(error.to_string());
+                    try_next();
                 }
                 sleep(RETRY_PAUSE).await;
             }
@@ -116,7 +145,7 @@ pub(super) fn directory(dir: &LogDir) -> v1::LogDirectory {
     }
 }
 
-pub(super) fn directory_positions(dirs: &LogDirs) -> Vec<v1::DirectoryPosition> {
+pub(crate) fn directory_positions(dirs: &LogDirs) -> Vec<v1::DirectoryPosition> {
     let stored = dirs.all().iter().filter_map(|dir| {
         Some(v1::DirectoryPosition {
             position: Some(dir.metadata_position()?.into()),

@@ -11,7 +11,7 @@ use strom_types::{BrokerId, DirectoryIndex, TopicIdPartition};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::lifecycle::BrokerStatus;
+use crate::lifecycle::{AWAITS_RECOVERY, BrokerStatus};
 
 /// How often the disks are checked.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -133,7 +133,10 @@ pub(crate) async fn report_health(
         let mut next_check = DISK_CHECK_INTERVAL;
         let session = *status.borrow_and_update();
         let is_restoring = restore_state(&broker).is_some();
-        if session.is_ahead {
+        if broker.context().lease().awaits_recovery() {
+            probes.set_not_ready(component, AWAITS_RECOVERY);
+            next_check = SYNC_CHECK_INTERVAL;
+        } else if session.is_ahead {
             probes.set_not_ready(
                 component,
                 "the controllers lack metadata that this broker has seen",

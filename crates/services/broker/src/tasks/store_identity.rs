@@ -24,6 +24,8 @@ use strom_types::datetime::rfc3339;
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use crate::lifecycle::AWAITS_RECOVERY;
+
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// Once the pauses have grown to this, requests no longer wait for the choice of a store.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -34,6 +36,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 enum StoreRequirement {
     /// The metadata is from before this start.
     Unknown,
+    /// A recovery is about to replace the metadata.
+    Recovery,
     /// The feature level has no store ids.
     Nothing,
     Marker {
@@ -61,12 +65,14 @@ pub(crate) async fn verify_store(broker: Broker, stop: Shutdown) {
         storage,
     };
     let mut changes = identity.broker.metadata().changes();
+    let mut recoveries = identity.broker.context().lease().recovery_changes();
     loop {
         let expected = identity.expected();
         let changed = async { while changes.changed().await.is_ok() && identity.expected() == expected {} };
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
+            _ = recoveries.changed() => {}
             never = identity.verify(expected) => match never {},
             () = changed => {}
         }
@@ -74,6 +80,11 @@ pub(crate) async fn verify_store(broker: Broker, stop: Shutdown) {
             return stop.cancelled().await;
         }
     }
+}
+
+pub(crate) fn access_during_recovery() -> Access {
+    let cause = AWAITS_RECOVERY.to_owned();
+    Access::ReadOnly(Error::ReadOnly { cause })
 }
 
 fn read_only(point: v1::StoredRestorePoint) -> Access {
@@ -90,6 +101,7 @@ impl StoreIdentity {
     fn expected(&self) -> StoreRequirement {
         let image = self.broker.metadata().peek();
         match image.feature_level() {
+            _ if self.broker.context().lease().awaits_recovery() => StoreRequirement::Recovery,
             _ if !self.broker.epoch().is_registered_by(image.index) => StoreRequirement::Unknown,
             ..SAFE_MODE_LEVEL => StoreRequirement::Nothing,
             _ => StoreRequirement::Marker {
@@ -105,6 +117,7 @@ impl StoreIdentity {
         let guarded = &self.storage.store;
         guarded.set_access(match expected {
             StoreRequirement::Nothing => Access::Granted,
+            StoreRequirement::Recovery => access_during_recovery(),
             StoreRequirement::Marker {
                 id: id @ Some(_),
                 has_backups: false,

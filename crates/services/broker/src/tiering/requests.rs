@@ -36,7 +36,7 @@ pub(super) enum RequestError {
     MissingObject(String),
     #[error(
         "{0} was written after changes that the metadata lacks, so the cluster's disks may come from snapshots. Bring \
-         back the newest disks, or run strom controller recover"
+         back the newest disks, or run strom cluster recover"
     )]
     OtherRun(String),
 }

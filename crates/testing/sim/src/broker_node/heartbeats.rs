@@ -93,6 +93,8 @@ impl BrokerProcess {
             setting_vote: None,
             store_id: Default::default(),
             other_run: None,
+            timeline: self.exchange.timeline(),
+            endpoint: own.endpoint(),
         };
         let call = ctx.number();
         let request = ControllerRequest::Heartbeat(request);

@@ -57,6 +57,7 @@ fn backup(points: &[(i64, i64)], end: i64) -> TempDir {
     ];
     let metadata_index = MetadataOffset(1);
     let metadata = MetadataCopy {
+        recovery_records: Vec::new(),
         index: metadata_index,
         records: records
             .map(|record| v1::MetadataRecord { record: Some(record) })

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use super::open_files::OpenFiles;
 use crate::error::is_out_of_handles;
-use crate::storage::{DirEntry, DurableFile, Storage, StorageFile, StorageLock, UncachedFile};
+use crate::storage::{
+    DirEntry, DurableFile, Storage, StorageFile, StorageLock, UncachedFile, remove_file_if_exists,
+};
 
 #[derive(Debug)]
 pub(crate) struct RetryingStorage {
@@ -31,6 +33,14 @@ impl RetryingStorage {
 impl Storage for RetryingStorage {
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn StorageFile>> {
         self.with_handle(|storage| storage.open(path, create))
+    }
+
+    fn create_private(&self, path: &Path) -> io::Result<Arc<dyn StorageFile>> {
+        self.with_handle(|storage| {
+            // The first attempt may have created it.
+            remove_file_if_exists(storage, path)?;
+            storage.create_private(path)
+        })
     }
 
     fn open_durable(&self, path: &Path) -> io::Result<Arc<dyn DurableFile>> {

@@ -87,6 +87,7 @@ async fn only_a_restore_that_must_be_complete_and_has_no_time_goes_back() {
             .unwrap();
     }
     let copy = MetadataCopy {
+        recovery_records: Vec::new(),
         index: last.metadata,
         records: metadata(None, false).to_records().collect(),
     };

@@ -27,6 +27,7 @@ impl Metadata {
         let delta = self.image.apply(index, &batch).unwrap();
         self.known.apply(&MetadataChange {
             is_snapshot: false,
+            batch: None,
             image: Arc::new(self.image.clone()),
             delta: Arc::new(delta),
         })

@@ -120,7 +120,7 @@ impl RunningBroker {
             ))
         };
         let dirs = Arc::new(LogDirs::of((0..).zip(disks).filter_map(open).collect()));
-        dirs.registered(CLUSTER, BrokerEpoch(epoch)).unwrap();
+        dirs.registered(CLUSTER, BrokerEpoch(epoch), false).unwrap();
         let (context, _) = BrokerContext::new(Clock::system(), metrics, Default::default(), None);
         context.renew_lease(context.clock().mono(), Duration::from_secs(3600));
         let partitions = Partitions::new(Arc::new(config), BrokerEpoch(epoch), dirs.clone(), context);

@@ -1,5 +1,7 @@
 //! Tests which logs are set aside as stray logs, and which must not be.
 
+mod recoveries;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -89,7 +91,7 @@ impl RunningBroker {
         let path = Path::new("/data");
         let dir =
             Arc::new(LogDir::open_on(Arc::new(disk.clone()), path, dir, events.listener(path)).unwrap());
-        dir.registered(CLUSTER, BrokerEpoch(epoch)).unwrap();
+        dir.registered(CLUSTER, BrokerEpoch(epoch), false).unwrap();
         let (context, _) = BrokerContext::new(Clock::system(), metrics, Default::default(), None);
         RunningBroker {
             partitions: Partitions::new(

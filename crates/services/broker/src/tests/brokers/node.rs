@@ -298,6 +298,7 @@ impl Node {
         let index = newest.index;
         self.partitions.apply(&MetadataChange {
             is_snapshot: false,
+            batch: None,
             image: Arc::new(newest),
             delta,
         });

@@ -237,6 +237,7 @@ impl Node {
             let delta = image.apply(index, &batch).unwrap();
             MetadataChange {
                 is_snapshot: false,
+                batch: None,
                 image: Arc::new(image.clone()),
                 delta: Arc::new(delta),
             }
