@@ -105,8 +105,15 @@ pub(crate) struct ControllerArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ControllerVerb {
     /// Recover the metadata quorum from one stopped controller after a majority was lost permanently
+    #[command(after_help = RECOVER_HELP)]
     Recover(RecoverArgs),
 }
+
+const RECOVER_HELP: &str = "\
+From feature level 10, prefer strom cluster recover, which first shows what may be lost.
+This command requests the same recovery for the controller's next start.
+
+Below level 10, only the metadata on this disk survives. The command explains the steps before it asks.";
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {

@@ -6,6 +6,7 @@
 mod args;
 mod completion;
 mod console;
+mod controller_connection;
 mod error;
 mod help;
 mod kafka_quorum;

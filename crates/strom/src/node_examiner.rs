@@ -2,13 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-use strom_cli::{CheckedKey, ConfigReport, KeyVerdict, LocalNode, LocalNodeExaminer, NamedFile, Secrets};
+use strom_cli::{
+    CheckedKey, ConfigReport, ControllerConnection, ControllerLocationArgs, KeyVerdict, LocalNode,
+    LocalNodeExaminer, NamedFile, Secrets,
+};
 use strom_config::{KeyPlacement, placement};
 use strom_node::NodeConfig;
 use strom_settings::{Assignment, Settings, Sources, Verdict, examine, is_secret};
 use strom_types::Role;
 
-use crate::{sandbox, settings};
+use crate::{controller_connection, sandbox, settings};
 
 /// Suffixes of the keys that name a file, and whether only the node may be able to read that file.
 const FILES: &[(&str, bool)] = &[
@@ -38,6 +41,14 @@ impl LocalNodeExaminer for NodeExaminer {
             local.named_files = named_files(&node.settings);
         }
         local
+    }
+
+    fn controller(&self, location: &ControllerLocationArgs) -> Result<ControllerConnection, String> {
+        let sources = Sources {
+            flags: location.settings(),
+            ..sources(&location.files())
+        };
+        controller_connection::open(location, settings::with_environment(sources))
     }
 }
 

@@ -1,4 +1,4 @@
-//! `strom controller recover`: forms a new quorum from one surviving controller.
+//! `strom controller recover`: begins a recovery on the disk of a stopped controller.
 
 use std::io::{self, BufRead, Write};
 use std::process::ExitCode;
@@ -6,6 +6,29 @@ use std::process::ExitCode;
 use strom_node::SurvivingController;
 
 use crate::args::RecoverArgs;
+
+const WITH_COPIES: &str = "\
+At its next start, this controller replaces the quorum. It takes the newest metadata of any controller, broker or backup.
+Changes that no survivor has seen are lost. Confirm this on only one controller.
+It waits 30 seconds for missing brokers, and longer if a partition has no other replica that was in sync.
+To see first what may be lost, do not confirm. Start the controller, and run: strom cluster recover";
+const AFTER_WITH_COPIES: &str = "\
+Start all surviving brokers, too. The controller logs what it waits for.
+Running controllers regain their votes by themselves. Add later ones: strom quorum add ID
+The cluster will be in safe mode. Check it with strom cluster health, and then run: strom cluster safe-mode off";
+
+const WITHOUT_COPIES: &str = "\
+This controller becomes the only one. Its metadata is below feature level 10, so all changes that this disk lacks are lost.
+- Stop all controllers. Choose the one with the highest term and, if several have that term, the highest entry.
+- Never start the others with their old data. They could form a second quorum.
+- Keep the brokers running until this controller leads. One that restarts may lead with an outdated replica.
+- Stop brokers of Strom 0.1 and 0.2. They would delete the logs of lost topics.
+- Earlier configs, passwords and ACLs apply at once. A shorter retention or an unclean election can then delete records.
+- Copy the manifests folders of tiered topics. An outdated leader removes the records that it lacks from them.";
+const AFTER_WITHOUT_COPIES: &str = "\
+Then start the others with empty directories, and add each to the quorum: strom quorum add ID
+Repeat the lost changes, and check the records of all topics before you reassign partitions.
+Brokers keep the logs that the metadata lacks. At feature level 10, they move them to the folder kept-logs.";
 
 pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
     let dir = args.data_dir.join("controller");
@@ -21,22 +44,18 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
         image.topic_count(),
         image.brokers().count()
     );
-    println!(
-        "This controller becomes the only one. Metadata that only other controllers have is lost. Choose the controller with the \
-         highest term and, if several have that term, the highest entry.\n\
-         Never start the other controllers with their old data. Empty their directories first, then they can join this one.\n\
-         Keep the brokers running until this controller leads. Before you continue, stop brokers that run an older version: they \
-         would delete the logs of topics that are lost."
-    );
+    let (consequences, next_steps) = match survivor.brokers_have_copies() {
+        true => (WITH_COPIES, AFTER_WITH_COPIES),
+        false => (WITHOUT_COPIES, AFTER_WITHOUT_COPIES),
+    };
+    println!("{consequences}");
     if !args.yes && !confirmed(node.get()) {
         eprintln!("strom: not confirmed, nothing was changed");
         return ExitCode::from(2);
     }
-    match survivor.recover_alone() {
+    match survivor.recover(&dir) {
         Ok(()) => {
-            println!(
-                "Done. Start controller {node} as before. Then start the others with empty directories, and add each to the quorum: strom quorum add ID"
-            );
+            println!("Done. Start controller {node} as before.\n{next_steps}");
             ExitCode::SUCCESS
         }
         Err(error) => failed(&error.to_string()),

@@ -131,13 +131,20 @@ impl Flags {
 fn sources(presets: &[(&str, &str)], mut flags: Flags, common: CommonArgs) -> Sources {
     flags.put("strom.admin.listener", common.admin);
     flags.0.extend(common.set);
-    Sources {
+    with_environment(Sources {
         presets: owned(presets),
         toml: common.config,
         properties: common.properties,
+        flags: flags.0,
+        ..Sources::default()
+    })
+}
+
+pub(crate) fn with_environment(sources: Sources) -> Sources {
+    Sources {
         env: environment(),
         ignored_env: IGNORED_ENV.iter().map(|name| (*name).to_owned()).collect(),
-        flags: flags.0,
+        ..sources
     }
 }
 

@@ -37,3 +37,4 @@ pub use error::NodeError;
 pub use node::Node;
 pub use recovery::recovery_client;
 pub use strom_controller::SurvivingController;
+pub use strom_grpc_client::Peers;

@@ -45,7 +45,8 @@ pub use exit::ExitCode;
 pub use hints::similar_command::with_similar_command;
 pub use kafka_tools::{KafkaToolArgs, translate_kafka_tool};
 pub use local_node::{
-    CheckedKey, ConfigReport, KeyVerdict, LocalNode, LocalNodeExaminer, NamedFile, Secrets,
+    CheckedKey, ConfigReport, ControllerConnection, ControllerLocationArgs, KeyVerdict, LocalNode,
+    LocalNodeExaminer, NamedFile, Secrets,
 };
 pub use output::{Format, Output};
 pub use usage_error::explain_usage;
@@ -95,8 +96,8 @@ pub enum Verb {
 /// Runs a command on the standard streams, with the runtime that it needs: none for `healthcheck`, several threads for
 /// `bench`, and one thread for all others.
 ///
-/// `examiner` loads the configuration of a node on this machine. Without one, `config check` fails, and
-/// `cluster doctor` and `support-bundle` do not check this machine.
+/// `examiner` loads the configuration of a node on this machine. Without one, `config check` and `cluster recover`
+/// fail, and `cluster doctor` and `support-bundle` do not check this machine.
 pub fn execute(verb: Verb, examiner: Option<&dyn LocalNodeExaminer>) -> ExitCode {
     let mut output = Output::standard();
     let mut builder = match &verb {

@@ -2,18 +2,78 @@
 
 use std::fmt;
 use std::fs::File;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use clap::Args;
+use futures::future::LocalBoxFuture;
 use serde::Serialize;
+use strom_proto::v1;
+use tonic::{Response, Status};
+
+use crate::args::KeyValue;
 
 /// The configuration file that the Debian package installs.
 const PACKAGED: &str = "/etc/strom/server.properties";
+/// The file of the controllers in the Helm chart.
+const OF_CHART: &str = "/etc/strom/controller.properties";
 
 /// Loads configuration files like a node. The caller of this crate implements it, because this crate does not know
 /// the settings of a node.
 pub trait LocalNodeExaminer {
     fn examine(&self, files: &[PathBuf]) -> LocalNode;
+
+    /// Finds the address and the certificate of a controller. Does not connect yet.
+    fn controller(&self, location: &ControllerLocationArgs) -> Result<ControllerConnection, String>;
+}
+
+type RecoverCall = LocalBoxFuture<'static, Result<Response<v1::RecoverReply>, Status>>;
+
+/// Calls a controller without a gateway.
+pub struct ControllerConnection {
+    pub address: String,
+    pub recover: Box<dyn Fn(v1::RecoverRequest) -> RecoverCall>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ControllerLocationArgs {
+    /// Configuration file of a controller, for its address and certificate; may be repeated [default:
+    /// /etc/strom/server.properties or /etc/strom/controller.properties]
+    #[arg(long, alias = "config", value_name = "FILE")]
+    properties: Vec<PathBuf>,
+    /// Address of the controller for other nodes: host:port or unix:///path [default: its strom.grpc.listener]
+    #[arg(long, value_name = "ADDRESS")]
+    pub controller: Option<String>,
+    /// Configuration key to set, such as strom.grpc.tls.key.file; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<KeyValue>,
+}
+
+impl ControllerLocationArgs {
+    /// The named files, or else the one of this machine.
+    pub fn files(&self) -> Vec<PathBuf> {
+        if !self.properties.is_empty() {
+            return self.properties.clone();
+        }
+        // Without an address, an unreadable file must be reported.
+        let is_needed = |file: &PathBuf| match File::open(file) {
+            Ok(_) => true,
+            Err(error) => self.controller.is_none() && error.kind() != ErrorKind::NotFound,
+        };
+        Vec::from_iter(
+            [PACKAGED, OF_CHART]
+                .into_iter()
+                .map(PathBuf::from)
+                .find(is_needed),
+        )
+    }
+
+    pub fn settings(&self) -> Vec<(String, String)> {
+        self.set
+            .iter()
+            .map(|set| (set.key.clone(), set.value.clone()))
+            .collect()
+    }
 }
 
 #[derive(Args, Clone, Debug)]

@@ -21,6 +21,7 @@ mod mistakes;
 mod partition_evidence;
 mod producer;
 mod record_copy;
+mod recovery;
 mod scripted_cluster;
 mod security;
 mod services;
@@ -39,7 +40,10 @@ use std::sync::{Arc, Mutex};
 
 use clap::{Parser, Subcommand};
 
-use crate::{BrokerVerb, ExitCode, LocalNode, LocalNodeExaminer, Output, Verb};
+use crate::{
+    BrokerVerb, ControllerConnection, ControllerLocationArgs, ExitCode, LocalNode, LocalNodeExaminer, Output,
+    Verb,
+};
 
 /// The administration commands, in the same structure as in `crates/strom`.
 #[derive(Parser)]
@@ -101,6 +105,10 @@ struct FixedNode(LocalNode);
 impl LocalNodeExaminer for FixedNode {
     fn examine(&self, _: &[PathBuf]) -> LocalNode {
         self.0.clone()
+    }
+
+    fn controller(&self, _: &ControllerLocationArgs) -> Result<ControllerConnection, String> {
+        Err("this node has no controller".to_owned())
     }
 }
 

@@ -21,7 +21,8 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
             .evidence("The server answers, but it reaches no active controller.")
             .evidence(sentence(error))
             .symptom("Topics cannot be created or changed, and no leader can be elected.")
-            .advice("Start the controllers that are down. A majority must run and reach each other.")
+            .advice("Start the controllers that are down. A majority must run and reach each other. If most of their disks are \
+                 lost, run strom cluster recover.")
             .command("strom quorum status"),
         ),
         QuorumFacts::Active { voters, silent } => {

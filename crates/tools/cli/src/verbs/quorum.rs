@@ -23,7 +23,7 @@ Examples:
   strom quorum remove 4     before you stop controller 4 permanently
 
 Start a new controller with the other controllers in strom.controller.bootstrap.
-If a majority was lost permanently, see strom controller recover --help";
+If a majority was lost permanently, see strom cluster recover --help";
 
 /// Show and change the controller quorum
 #[derive(Args, Clone, Debug)]
