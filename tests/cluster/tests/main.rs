@@ -8,6 +8,7 @@ mod certificates;
 mod command_line;
 mod mirrors;
 mod mtls;
+mod recovery;
 mod restore_points;
 mod schema_registry;
 mod share_groups;
