@@ -20,7 +20,7 @@ groups:
         annotations:
           manual: docs/operating/findings.md#no-quorum
           summary: "There is no active controller."
-          description: "Topics, leaders and replicas cannot change. A majority of the controllers must be running and connected."
+          description: "Topics, leaders and replicas cannot change. A majority of the controllers must be running and connected. If most of their disks are lost, run strom cluster recover."
       - alert: StromSeveralControllers
         expr: sum(kafka_controller_kafkacontroller_activecontrollercount{job="strom"}) > 1
         for: 2m
