@@ -119,7 +119,7 @@ def run_phases(run: Run) -> None:
         chosen = [fault for fault in faults if fault.lane == lane]
         run.spawn(f"faults-of-{lane}", lambda chosen=chosen: inject(run, chosen), run.calm)
     time.sleep(run.options.seconds)
-    while any(fault.is_due() for fault in faults) and not run.violations.keys() & {"test.error", "progress.faults-of-network"}:
+    while any(fault.is_due() and not run.violations.keys() & {"test.error", f"progress.faults-of-{fault.lane}"} for fault in faults):
         time.sleep(0.2)
     run.end(run.calm)
     run.log("faults have ended")
@@ -143,10 +143,12 @@ def run_phases(run: Run) -> None:
 
 
 def inject(run: Run, faults: list[Fault]) -> None:
-    """Injects each fault once in random order, and then again."""
-    rng = run.random(faults[0].lane)
+    """Injects each fault once in random order, and then again. When the time is over, those that are due come first."""
+    rng, end = run.random(faults[0].lane), time.monotonic() + run.options.seconds
     while True:
         for fault in rng.sample(faults, len(faults)):
+            if time.monotonic() > end and not fault.is_due() and any(other.is_due() for other in faults):
+                continue
             run.calm.wait(rng.uniform(1.0, 3.0))
             with run.lanes[fault.lane]:
                 if run.calm.is_set():

@@ -9,6 +9,7 @@ from chaos.cluster import wait_for
 from chaos.everything.client import BROKER
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import Fault, Run
+from harness.nodes import Node
 
 BROKER_IDS = [n for _, n in BROKERS]
 
@@ -39,6 +40,11 @@ def move_only_replicas(run: Run, broker: int) -> None:
     run.wait_in_sync()
 
 
+def erase_disk(run: Run, node: Node) -> None:
+    shutil.rmtree(run.nodes.data_dir(node))
+    pathlib.Path(f"{run.nodes.data_dir(node)}.synced").unlink(missing_ok=True)
+
+
 class Reassignments(Fault):
     """A partition gets other brokers, another order of them, or another number of them."""
 
@@ -67,8 +73,7 @@ class LostDisks(Fault):
         move_only_replicas(run, node[1])
         run.log(f"broker-{node[1]} loses its disk")
         run.nodes.stop(node)
-        shutil.rmtree(run.nodes.data_dir(node))
-        pathlib.Path(f"{run.nodes.data_dir(node)}.synced").unlink(missing_ok=True)
+        erase_disk(run, node)
         run.nodes.start(node)
         run.wait_in_sync()
 

@@ -41,6 +41,11 @@ class Snapshots(Fault):
         if self.run.nodes.records_syncs:
             power_cut.count_as_synced(self.run.nodes.data_dir(node))
 
+    def expect_safe_mode(self, running: list[Node] | None = None) -> None:
+        nodes, controllers = self.run.nodes, running or self.run.nodes.controllers
+        with self.run.reporting("safety.no-safe-mode"):
+            wait_for("safe mode begins", lambda: any(nodes.metric(node, SAFE_MODE) for node in controllers), DEADLINE_S / 3)
+
 
 class OldBrokerDisks(Snapshots):
     """All brokers crash. The first one to return has a disk from some seconds earlier."""
@@ -80,11 +85,6 @@ class AbandonedRuns(Snapshots):
     def without_gateway(self, node: Node) -> dict[str, object]:
         roles = [role for role in self.run.nodes.roles(node) if role != "gateway"]
         return {} if self.has_gateways or not roles else {"process.roles": ",".join(roles)}
-
-    def expect_safe_mode(self) -> None:
-        nodes = self.run.nodes
-        with self.run.reporting("safety.no-safe-mode"):
-            wait_for("safe mode begins", lambda: any(nodes.metric(node, SAFE_MODE) for node in nodes.controllers), DEADLINE_S / 3)
 
 
 class OldMetadata(AbandonedRuns):

@@ -18,7 +18,7 @@ class Acks1Producer(Workload):
     gives_way_to = (
         "kills", "pauses", "power", "lost-brokers", "lone-broker", "lost-disks", "full-disks", "old-disks", "old-metadata",
         "rollback", "wrong-settings", "damage", "double-damage", "damaged-manifests", "all-clocks", "write-errors", "network",
-        "wrong-files",
+        "wrong-files", "recovery", "crash-loop",
     )
 
     def configure(self) -> None:
