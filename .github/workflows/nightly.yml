@@ -30,3 +30,27 @@ jobs:
         env:
           # `make containers` runs the binary on Debian 12.
           BUILD_IMAGE: rust:1-bookworm
+
+  kubernetes:
+    name: recovery on Kubernetes
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+        with:
+          cache: containers
+      - run: .ci/as-root sh -ec 'make setup; scripts/setup-clients; scripts/image strom:nightly'
+        env:
+          BUILD_IMAGE: rust:1-bookworm
+      - run: |
+          kind create cluster --wait 5m --config - <<END
+          kind: Cluster
+          apiVersion: kind.x-k8s.io/v1alpha4
+          nodes: [{role: control-plane}, {role: worker}, {role: worker}, {role: worker}]
+          END
+          kind load docker-image strom:nightly
+          kubectl wait --for=condition=Ready nodes --all --timeout=5m
+      - run: .ci/as-root tests/deploy/kubernetes/run --image strom:nightly --recovery
