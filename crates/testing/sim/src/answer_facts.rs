@@ -18,8 +18,6 @@ pub(crate) struct AnswerFacts {
     fenced_epochs: BTreeMap<(TopicIdPartition, BrokerId), LeaderEpoch>,
     /// `Some` while leaders change without faults. These records must not be lost.
     pub planned: Option<Vec<LeaderAck>>,
-    /// A recovered controller may not know who leads, so short leases promise nothing.
-    pub is_recovering: bool,
 }
 
 impl AnswerFacts {
@@ -36,7 +34,7 @@ impl AnswerFacts {
     pub(crate) fn answer(&mut self, key: TopicIdPartition, epoch: LeaderEpoch) -> Result<(), String> {
         let newest = self.answering.entry(key).or_insert(epoch);
         *newest = epoch.max(*newest);
-        match epoch < *newest && !self.is_recovering {
+        match epoch < *newest {
             true => Err(format!(
                 "OneLeaderAtATime: answers in epoch {epoch} after {newest}"
             )),
@@ -67,7 +65,7 @@ impl AnswerFacts {
     /// FreshEnd, with short leases: the latest offset includes all records that were acknowledged with acks=all.
     pub(crate) fn answer_latest(&self, key: TopicIdPartition, latest: Offset) -> Result<(), String> {
         match self.acknowledged_ends.get(&key) {
-            Some(end) if latest < *end && !self.is_recovering => Err(format!(
+            Some(end) if latest < *end => Err(format!(
                 "FreshEnd: latest is {latest}, but records up to {end} are acknowledged"
             )),
             _ => Ok(()),

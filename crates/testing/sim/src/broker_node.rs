@@ -19,6 +19,7 @@ mod metadata;
 mod mutations;
 mod partition;
 mod peers;
+mod recovery;
 mod replication;
 mod request_handler;
 mod shares;
@@ -50,6 +51,7 @@ use handover::{HandoverStage, Handovers};
 use lease::{LeaseGate, LeaseUpkeep};
 use partition::Partition;
 use peers::PeerCall;
+pub(crate) use recovery::BrokerRecovery;
 use shares::LedSharePartition;
 
 pub(crate) struct BrokerNode {
@@ -315,6 +317,7 @@ impl BrokerNode {
 
     fn checkpoint(&mut self) {
         let Some(process) = &self.process else { return };
+        self.disk.store_metadata(&process.image);
         for (key, partition) in &process.partitions {
             self.disk
                 .checkpoints

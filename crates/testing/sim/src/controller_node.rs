@@ -7,6 +7,7 @@ mod demotion_check;
 mod heartbeat_replies;
 mod members;
 mod outbox;
+mod recovery;
 mod watchers;
 
 use std::collections::VecDeque;
@@ -66,6 +67,8 @@ struct Running {
     changing: Option<QuorumChange>,
     /// Messages that wait for the raft thread.
     inbox: VecDeque<(Addr, Body)>,
+    /// A restart forgets it.
+    promised_timeline: u64,
 }
 
 fn node_id(index: usize) -> NodeId {
@@ -154,6 +157,7 @@ impl ControllerNode {
                     ticked,
                     changing: None,
                     inbox: VecDeque::new(),
+                    promised_timeline: 0,
                 });
                 self.act(ctx, |_| Ok(()));
             }
@@ -219,6 +223,12 @@ impl ControllerNode {
     pub(crate) fn receive(&mut self, ctx: &mut NodeContext, from: Addr, body: Body) {
         let own = self.addr();
         let Some(running) = &mut self.running else { return };
+        if let Body::ControllerRequest { call, request } = &body
+            && let Some(reply) = running.refuse_if_superseded(request)
+        {
+            ctx.send(own, from, Body::ControllerReply { call: *call, reply });
+            return self.act(ctx, |_| Ok(()));
+        }
         let body = match body {
             Body::ControllerRequest {
                 call,

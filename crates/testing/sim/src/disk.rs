@@ -9,6 +9,7 @@ mod producers;
 use std::collections::BTreeMap;
 
 use strom_groups::EndTransaction;
+use strom_proto::v1;
 use strom_replication::{EpochEnd, EpochStart, LogUnreadable, LogView, end_offset_for};
 use strom_types::{ErrorCode, LeaderEpoch, Offset, ProducerBatch, ProducerId};
 
@@ -64,6 +65,17 @@ impl ModelLog {
     pub(crate) fn get(&self, offset: Offset) -> Option<&Entry> {
         self.position(offset)
             .and_then(|at| self.entries.get(at)?.as_ref())
+    }
+
+    /// What an election compares. The last epochs may have no records.
+    pub(crate) fn bounds(&self, is_damaged: bool) -> v1::LogBounds {
+        let last = self.epochs.iter().rfind(|epoch| epoch.start_offset < self.end());
+        v1::LogBounds {
+            last_epoch: last.map_or(LeaderEpoch::NONE, |last| last.epoch).get(),
+            start_offset: self.start,
+            end_offset: self.end(),
+            is_damaged,
+        }
     }
 
     /// Reads at most `max` batches from `from` on.

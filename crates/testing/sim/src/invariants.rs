@@ -273,12 +273,16 @@ pub(crate) struct InvariantChecker {
     pub image: Image,
     /// The metadata at the last restore point.
     pub restore_point: Image,
-    /// A replica whose move was lost in a recovery. The ISR lists it without its log, until its broker reports it.
+    /// The newest metadata of the cluster that the controllers have formed after all of them lost their disks.
+    pub emptied: Option<Image>,
+    /// Only below feature level 10: a replica whose move was lost in a recovery. The ISR lists it without its log, until
+    /// its broker reports it.
     pub overrated: Option<(TopicIdPartition, BrokerId)>,
     pub facts: BTreeMap<TopicIdPartition, PartitionFacts>,
     pub shares: ShareFacts,
     pub answers: AnswerFacts,
-    terms: BTreeMap<u64, usize>,
+    /// Terms begin again when all controllers are emptied.
+    terms: BTreeMap<(bool, u64), usize>,
     producer_ids: BTreeMap<i64, usize>,
     /// Learners of the quorum, with the term of the leader that listed them.
     learners: BTreeMap<RaftId, u64>,
@@ -304,7 +308,11 @@ impl InvariantChecker {
 
     /// All controllers have the same metadata at the same index.
     pub(crate) fn on_image(&mut self, controller: usize, image: &Image) {
-        if image.index > self.image.index {
+        let emptied = self.emptied.as_ref().filter(|_| image.index.timeline() == 0);
+        let newest = emptied.unwrap_or(&self.image);
+        if image.index > newest.index && emptied.is_some() {
+            self.emptied = Some(image.clone());
+        } else if image.index > newest.index {
             self.answers.follow(&self.image, image);
             self.image = image.clone();
             self.overrated.take_if(|(key, id)| {
@@ -317,7 +325,7 @@ impl InvariantChecker {
             {
                 self.restore_point = image.clone();
             }
-        } else if image.index == self.image.index && *image != self.image {
+        } else if image.index == newest.index && image != newest {
             self.fail(format!(
                 "controller {controller} has other metadata at index {}",
                 image.index.get()
@@ -327,7 +335,10 @@ impl InvariantChecker {
 
     /// At most one controller leads in a term.
     pub(crate) fn on_raft_leader(&mut self, controller: usize, term: u64) {
-        let first = *self.terms.entry(term).or_insert(controller);
+        let first = *self
+            .terms
+            .entry((self.emptied.is_some(), term))
+            .or_insert(controller);
         if first != controller {
             self.fail(format!(
                 "controllers {first} and {controller} both lead term {term}"

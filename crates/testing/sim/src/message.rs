@@ -208,6 +208,7 @@ pub(crate) enum ControllerRequest {
     Reassign(v1::AlterPartitionReassignmentsRequest),
     RegisterGateway(v1::RegisterGatewayRequest),
     UpdateFeatures(v1::UpdateFeaturesRequest),
+    EndSafeMode,
     /// Opens a stream of metadata updates.
     Watch(v1::WatchMetadataRequest),
     RestorePoint(v1::RestorePointReport),
@@ -234,6 +235,7 @@ impl ControllerRequest {
             ControllerRequest::Reassign(_) => "reassign",
             ControllerRequest::RegisterGateway(_) => "register-gateway",
             ControllerRequest::UpdateFeatures(_) => "update-features",
+            ControllerRequest::EndSafeMode => "end-safe-mode",
             ControllerRequest::Watch(_) => "watch",
             ControllerRequest::RestorePoint(_) => "restore-point",
             ControllerRequest::Load(_) => "load",

@@ -20,8 +20,14 @@ pub enum Mutant {
     WatchQuorum,
     /// A broker applies metadata from before its registration. Only about one seed in 7,000 shows the harm.
     WatchRegistration,
-    /// After a recovery, brokers trust the ISR in the recovered metadata.
+    /// After a recovery below feature level 10, brokers trust the ISR in the recovered metadata.
     OverratedStop,
+    /// A recovery continues the coordinator's own metadata.
+    NewestMetadata,
+    /// Brokers promise nothing in a recovery.
+    Promises,
+    /// All logs look the same to a recovery.
+    SurveyedLogs,
     /// Compaction treats uncommitted records as the last values of their keys.
     CleaningBound,
     /// Compaction removes the first batch of a leader epoch.
@@ -85,12 +91,15 @@ pub enum Mutant {
 }
 
 /// Mutants that are not rules of `strom_replication::Rules`.
-const OTHERS: [(&str, Mutant); 35] = [
+const OTHERS: [(&str, Mutant); 38] = [
     ("raft_sync", Mutant::RaftSync),
     ("lost_answer_stays_unknown", Mutant::LostAnswer),
     ("watch_needs_quorum", Mutant::WatchQuorum),
     ("watch_begins_at_registration", Mutant::WatchRegistration),
     ("overrated_replicas_stop", Mutant::OverratedStop),
+    ("recoveries_take_newest_metadata", Mutant::NewestMetadata),
+    ("recoveries_need_promises", Mutant::Promises),
+    ("recoveries_compare_logs", Mutant::SurveyedLogs),
     ("cleaning_stays_below_high_watermark", Mutant::CleaningBound),
     ("cleaning_keeps_epoch_starts", Mutant::EpochStarts),
     ("cleaning_keeps_last_batch", Mutant::LastBatch),
@@ -159,6 +168,9 @@ pub const CLAIMS: &[Claim] = &[
     claim("lost_answer_stays_unknown", 300),
     claim("watch_needs_quorum", 50),
     claim("overrated_replicas_stop", 200),
+    claim("recoveries_take_newest_metadata", 50),
+    claim("recoveries_need_promises", 50),
+    claim("recoveries_compare_logs", 300),
     claim("cleaning_stays_below_high_watermark", 50),
     claim("cleaning_keeps_epoch_starts", 200),
     claim("tombstones_wait_for_replicas", 200),
@@ -215,6 +227,14 @@ impl Mutant {
             Mutant::RestorePointRule(name) => RestorePointRules::without(name).unwrap_or_default(),
             _ => RestorePointRules::default(),
         }
+    }
+
+    /// Whether only a recovery of the controllers can show the mutant.
+    pub(crate) fn needs_recovery(self) -> bool {
+        matches!(
+            self,
+            Mutant::OverratedStop | Mutant::NewestMetadata | Mutant::Promises | Mutant::SurveyedLogs
+        )
     }
 
     /// The scenario in which the mutant can be found.

@@ -68,7 +68,7 @@ pub(crate) struct NodeContext {
     pub late_ends: u64,
     /// When the balancer has started its moves.
     pub balancer_moves: Vec<u64>,
-    /// The balancer starts no moves.
+    /// The balancer starts no moves, during a recovery below feature level 10.
     pub balancer_paused: bool,
     next_number: u64,
 }
@@ -95,7 +95,7 @@ impl NodeContext {
             throttled: false,
             scenario,
             level: match mutant {
-                Some(Mutant::ShortLeases) => FeatureLevel::Previous,
+                Some(Mutant::ShortLeases | Mutant::OverratedStop) => FeatureLevel::Previous,
                 _ if has_one_fault => FeatureLevel::Current,
                 _ => FeatureLevel::of(seed),
             },

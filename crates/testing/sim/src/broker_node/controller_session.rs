@@ -20,6 +20,7 @@ use super::backup::BackupParticipant;
 use super::heartbeats::Heartbeats;
 use super::{BrokerNode, BrokerProcess};
 use crate::controller_client::{CLUSTER_ID, Call, Watcher, endpoints};
+use crate::disk::BrokerDisk;
 use crate::message::{Addr, Answer, ControllerReply, ControllerRequest, Updates};
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
@@ -80,7 +81,7 @@ impl ControllerSession {
 }
 
 impl BrokerProcess {
-    fn register(&mut self, ctx: &mut NodeContext, now: Mono, disk: Uuid) {
+    fn register(&mut self, ctx: &mut NodeContext, now: Mono, disk: &BrokerDisk) {
         let (id, own) = (self.id().get(), self.addr());
         let zone = ctx.layout.zone(own);
         let request = || v1::RegisterBrokerRequest {
@@ -90,10 +91,12 @@ impl BrokerProcess {
             rack: zone.map(|zone| format!("z{zone}")).unwrap_or_default(),
             endpoint: own.endpoint(),
             directories: vec![v1::LogDirectory {
-                directory_id: Bytes::copy_from_slice(disk.as_bytes()),
+                directory_id: disk.directory_id(),
                 online: true,
                 ..Default::default()
             }],
+            directory_positions: disk.directory_positions(),
+            timeline: disk.timeline(),
             previous_clean_epoch: self.clean.map_or(-1, BrokerEpoch::get),
             features: Some(SUPPORTED_FEATURES.to_proto()),
             ..Default::default()
@@ -106,6 +109,23 @@ impl BrokerProcess {
         if call.advance(ctx, own, &mut session.search).is_some() {
             session.register = None;
         }
+    }
+
+    fn handle_registration(&mut self, ctx: &mut NodeContext, epoch: BrokerEpoch, disk: &mut BrokerDisk) {
+        if epoch.timeline() < disk.promised_timeline {
+            // The recovered metadata may have this incarnation, and would return the same epoch.
+            self.incarnation = Uuid::from_bytes(ctx.rng.bytes16());
+            return;
+        }
+        let now = ctx.mono(self.addr());
+        self.epoch = Some(epoch);
+        self.exchange.registered(epoch);
+        let session = &mut self.controller_session;
+        session.watcher.begin_at_registration(ctx, epoch);
+        session.heartbeats.answered(now);
+        disk.wiped = false;
+        ctx.trace
+            .line(ctx.now, format_args!("broker {} has epoch {epoch}", self.index));
     }
 
     pub(super) fn propose_isr(&mut self, change: IsrChange) {
@@ -168,7 +188,7 @@ impl BrokerNode {
         let (now, own) = (ctx.mono(self.addr()), self.addr());
         let Some(process) = &mut self.process else { return };
         if process.epoch.is_none() {
-            return process.register(ctx, now, self.disk.id);
+            return process.register(ctx, now, &self.disk);
         }
         process.send_heartbeat(ctx, now, &self.disk);
         if let Some(error) = process.send_alter(ctx, now) {
@@ -245,7 +265,7 @@ impl BrokerNode {
         if let Some(outcome) = register.as_mut().and_then(&mut handle_reply) {
             *register = None;
             if let Ok(Reply::RegisterBroker(reply)) = outcome {
-                self.handle_registration(ctx, reply.broker_epoch);
+                process.handle_registration(ctx, BrokerEpoch(reply.broker_epoch), &mut self.disk);
             }
         } else if let Some(outcome) = producer_ids_call.as_mut().and_then(&mut handle_reply) {
             *producer_ids_call = None;
@@ -279,18 +299,6 @@ impl BrokerNode {
         for to in waiters {
             self.answer_producer_id(ctx, to);
         }
-    }
-
-    fn handle_registration(&mut self, ctx: &mut NodeContext, epoch: i64) {
-        let now = ctx.mono(self.addr());
-        let Some(process) = &mut self.process else { return };
-        process.epoch = Some(BrokerEpoch(epoch));
-        let session = &mut process.controller_session;
-        session.watcher.begin_at_registration(ctx, BrokerEpoch(epoch));
-        session.heartbeats.answered(now);
-        self.disk.wiped = false;
-        ctx.trace
-            .line(ctx.now, format_args!("broker {} has epoch {epoch}", self.index));
     }
 }
 

@@ -182,6 +182,7 @@ impl HandoverStage<'_> {
             let Some(process) = &mut self.node.process else {
                 return;
             };
+            process.exchange.applied(change.image.index);
             for LeaderChange { key, epoch, .. } in &change.delta.leader_changes {
                 if process.handovers.resigned.get(key) == Some(epoch) {
                     process.handovers.resigned.remove(key);

@@ -109,12 +109,7 @@ impl BrokerProcess {
                 .get(&key)
                 .map(|log| match ctx.is_without(Mutant::LogComparison) {
                     true => v1::LogBounds::default(),
-                    false => v1::LogBounds {
-                        last_epoch: log.get(log.end() - 1).map_or(-1, |entry| entry.epoch.get()),
-                        start_offset: log.start(),
-                        end_offset: log.end(),
-                        is_damaged: self.damaged.contains(key),
-                    },
+                    false => log.bounds(self.damaged.contains(key)),
                 });
             let partition = self.partitions.get(&key);
             Some(v1::LogReport {
@@ -167,16 +162,28 @@ impl BrokerProcess {
         reply: &v1::BrokerHeartbeatReply,
     ) {
         let now = ctx.mono(self.addr());
+        let is_target = from == Addr::at(self.controller_session.search.target());
+        if self.exchange.is_outdated(reply) {
+            if is_target {
+                self.heartbeat_failed(now, None);
+            }
+            return;
+        }
         let heartbeats = &mut self.controller_session.heartbeats;
         heartbeats.log_queries.clone_from(&reply.log_queries);
         match HeartbeatAnswer::new(reply, None) {
-            HeartbeatAnswer::Counted(session) => self.handle_session(ctx, now, &session),
+            HeartbeatAnswer::Counted(session) => {
+                self.handle_session(ctx, now, &session);
+                if session.is_ahead && is_target {
+                    self.heartbeat_failed(now, None);
+                }
+            }
             HeartbeatAnswer::Ended(_) => {
                 self.exchange.grants.revoke();
                 self.ended = true;
             }
             HeartbeatAnswer::NotLeader { leaderless_at, .. } => {
-                if from == Addr::at(self.controller_session.search.target()) {
+                if is_target {
                     self.heartbeat_failed(now, leaderless_at);
                 }
             }
@@ -188,9 +195,9 @@ impl BrokerProcess {
         let controllers = &mut self.controller_session;
         controllers.heartbeats.last_answer = now;
         controllers.watcher.committed(ctx, own, session.committed);
-        let (heartbeats, grants) = (&mut controllers.heartbeats, &mut self.exchange.grants);
-        session.renew(grants, &mut heartbeats.long_leases, now);
-        heartbeats.every = session.interval(grants.lease(), self.stopping, WAITING_INTERVAL);
+        let heartbeats = &mut controllers.heartbeats;
+        self.exchange.renew(session, &mut heartbeats.long_leases, now);
+        heartbeats.every = session.interval(self.exchange.grants.lease(), self.stopping, WAITING_INTERVAL);
         self.ended |= self.stopping && session.may_shut_down;
     }
 }

@@ -33,6 +33,7 @@ impl BrokerNode {
         let MetadataChange { image, delta, .. } = change;
         let id = self.id();
         let Some(process) = &mut self.process else { return };
+        process.store_before(change, &mut self.disk);
         process.image = Image::clone(image);
         process.is_from_snapshot = change.is_snapshot;
         process.backup.applied(image);

@@ -52,6 +52,10 @@ impl Watcher {
         }
     }
 
+    pub(crate) fn promise(&mut self, timeline: u64) {
+        self.state.promise(timeline);
+    }
+
     pub(crate) fn committed(&mut self, ctx: &NodeContext, own: Addr, index: MetadataOffset) {
         if !ctx.is_without(Mutant::WatchQuorum) {
             self.state.committed(ctx.mono(own), index);
@@ -99,7 +103,7 @@ impl Watcher {
         for update in updates {
             match self.state.take(now, update) {
                 Ok(change) => changes.extend(change),
-                Err(WatchError::BeforeRegistration(_)) => {
+                Err(WatchError::BeforeRegistration(_) | WatchError::EarlierTimeline) => {
                     self.ended(now);
                     break;
                 }

@@ -153,6 +153,7 @@ impl Active {
                 request,
                 controllers: Vec::new(),
             },
+            ControllerRequest::EndSafeMode => Command::AlterSafeMode(v1::AlterSafeModeRequest::default()),
             ControllerRequest::Reassign(request) => Command::AlterPartitionReassignments(request),
         };
         self.last_request += 1;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use strom_controller::{QuorumChange, QuorumRequest, QuorumStep, QuorumView, SurvivingController};
+use strom_controller::{QuorumChange, QuorumRequest, QuorumStep, QuorumView};
 use strom_metadata::Command;
-use strom_raft_node::{Driver, QuorumDescription, StorageId};
+use strom_raft_node::{Driver, OpenError, QuorumDescription, StorageId};
 use strom_types::NodeId;
 
-use super::{ControllerNode, Running, node_id};
+use super::outbox::TurnOutput;
+use super::{ControllerNode, Raft, Running, node_id};
 use crate::controller_client::endpoint;
 use crate::mutants::Mutant;
 use crate::node_context::NodeContext;
@@ -31,15 +32,27 @@ impl ControllerNode {
 
     /// Restarts Raft as a new member, after the quorum has admitted the controller's disk with this generation.
     pub(crate) fn admitted(&mut self, ctx: &mut NodeContext, generation: u32) {
+        self.reopen(ctx, |raft| raft.join(generation));
+    }
+
+    /// Fails the requests that wait for Raft, and continues as another member.
+    pub(super) fn reopen(
+        &mut self,
+        ctx: &mut NodeContext,
+        open: impl FnOnce(Raft) -> Result<Raft, OpenError>,
+    ) {
         if ctx.now < self.hangs_until {
             return;
         }
         let Some(mut running) = self.running.take() else {
             return;
         };
-        running.raft.abandon(&mut super::outbox::TurnOutput::default());
-        match running.raft.join(generation) {
-            Ok(raft) => {
+        let mut out = TurnOutput::default();
+        running.raft.abandon(&mut out);
+        running.watchers.handle_reads(&out.read);
+        match open(running.raft) {
+            Ok(mut raft) => {
+                running.active.advance(ctx, &mut raft, &out.proposed, &out.read);
                 ctx.trace.line(
                     ctx.now,
                     format_args!("controller {} is member {:?}", self.index, raft.id()),
@@ -48,13 +61,6 @@ impl ControllerNode {
             }
             Err(error) => self.broken(ctx, &error.to_string()),
         }
-    }
-
-    /// Does what `strom controller recover` does, on the controller's disk.
-    pub(crate) fn recover(&self) -> Result<(), String> {
-        let survivor = SurvivingController::read(self.disk.open());
-        let recovered = survivor.and_then(SurvivingController::recover_alone);
-        recovered.map_err(|error| format!("controller {} cannot recover: {error}", self.index))
     }
 
     /// Crashes the controller and replaces its disk with an empty one.

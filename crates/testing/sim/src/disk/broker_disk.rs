@@ -1,8 +1,11 @@
-//! The state of a broker that survives restarts: logs, copies in other directories, checkpoints and the clean shutdown
-//! marker.
+//! The state of a broker that survives restarts: logs, copies in other directories, checkpoints, the metadata and
+//! the clean shutdown marker.
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+use strom_metadata::Image;
+use strom_proto::v1;
 use strom_types::{BrokerEpoch, Offset, TopicIdPartition};
 use uuid::Uuid;
 
@@ -22,6 +25,9 @@ pub(crate) struct BrokerDisk {
     pub clean: Option<BrokerEpoch>,
     /// The disk was emptied, and the broker has not registered since.
     pub wiped: bool,
+    /// The copy for recoveries. Empty below feature level 10.
+    pub metadata: Image,
+    pub promised_timeline: u64,
 }
 
 impl BrokerDisk {
@@ -34,6 +40,8 @@ impl BrokerDisk {
             checkpoints: BTreeMap::new(),
             clean: None,
             wiped: false,
+            metadata: Image::empty(),
+            promised_timeline: 0,
         }
     }
 
@@ -42,6 +50,28 @@ impl BrokerDisk {
             wiped: true,
             ..BrokerDisk::new(rng)
         };
+    }
+
+    pub(crate) fn directory_id(&self) -> Bytes {
+        Bytes::copy_from_slice(self.id.as_bytes())
+    }
+
+    pub(crate) fn store_metadata(&mut self, image: &Image) {
+        if image.position().is_some() && image.index > self.metadata.index {
+            self.metadata = image.clone();
+        }
+    }
+
+    pub(crate) fn directory_positions(&self) -> Vec<v1::DirectoryPosition> {
+        Vec::from_iter(self.metadata.position().map(|position| v1::DirectoryPosition {
+            directory_id: self.directory_id(),
+            position: Some(position.into()),
+        }))
+    }
+
+    /// The latest timeline that is stored or promised.
+    pub(crate) fn timeline(&self) -> u64 {
+        self.metadata.index.timeline().max(self.promised_timeline)
     }
 
     /// The log that a restart would find.

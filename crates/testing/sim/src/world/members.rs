@@ -17,7 +17,11 @@ impl World {
         if !changes || !self.ctx.quorum_rng.one_in(8) {
             return;
         }
-        let active = self.controllers.iter().position(|node| node.leads().is_some());
+        // Controllers from before a recovery may have a leader of their own.
+        let timeline = Some(self.ctx.invariants.image.index.timeline());
+        let active = self.controllers.iter().position(|node| {
+            node.leads().is_some() && node.image().map(|image| image.index.timeline()) == timeline
+        });
         let at = self.ctx.quorum_rng.index(self.controllers.len());
         let Some(active) = active else { return };
         let leader = self.controllers.get(active).and_then(|node| node.quorum());
