@@ -15,7 +15,7 @@ use tower::{Service, ServiceExt, service_fn};
 
 use crate::breakable_socket::BreakableSocket;
 use crate::endpoint::EndpointError;
-use crate::moved_host::host_moved;
+use crate::moved_host::{GracePeriods, host_moved};
 use crate::route::{Route, rerouted};
 use crate::{Endpoint, InternalTls, UnixSocket};
 
@@ -74,6 +74,7 @@ pub struct Connector {
     address: Endpoint,
     tls: Option<InternalTls>,
     connect_timeout: Duration,
+    grace_periods: GracePeriods,
     tcp: HttpConnector,
     http2: Http2,
     route: watch::Receiver<Route>,
@@ -107,6 +108,7 @@ impl Connector {
             address,
             tls,
             connect_timeout: timeouts.connect,
+            grace_periods: GracePeriods::default(),
             tcp,
             http2,
             route: watch::Sender::default().subscribe(),
@@ -160,7 +162,12 @@ impl Connector {
                     .oneshot(self.http2.uri().clone())
                     .await?
                     .into_inner();
-                let moved = host_moved(name.clone(), socket.peer_addr()?.ip(), self.connect_timeout);
+                let moved = host_moved(
+                    name.clone(),
+                    socket.peer_addr()?.ip(),
+                    self.connect_timeout,
+                    self.grace_periods.clone(),
+                );
                 Box::new(BreakableSocket::new(socket, moved))
             }
         };

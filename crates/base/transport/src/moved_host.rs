@@ -2,27 +2,44 @@
 //!
 //! DNS can return the old address of a restarted node, which another node may have by then. A connection to that node
 //! stays healthy, so without this check the right node would never be reached.
+//!
+//! An answer may also have only some of a name's addresses. Such addresses return, so each time that one is left, it must
+//! be missing for longer before it is left again. Reconnects end once that time exceeds the gaps in the answers.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
+use strom_locks::Mutex;
 use strom_settings::HostPort;
 use tokio::net::{TcpStream, lookup_host};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
 /// The pause between checks doubles. A wrong address is corrected soon, and old connections cause few DNS queries.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(5 * 60);
+const GRACE_FACTOR: u32 = 4;
+const ADDRESSES_MAX: usize = 256;
+
+/// For each address of a name that a connection has left, how long it must be missing the next time.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct GracePeriods(Arc<Mutex<BTreeMap<IpAddr, Duration>>>);
 
 /// Returns when `name` no longer leads to `peer`, to which it has resolved.
-pub(crate) async fn host_moved(name: HostPort, peer: IpAddr, connect_timeout: Duration) -> io::Error {
+pub(crate) async fn host_moved(
+    name: HostPort,
+    peer: IpAddr,
+    connect_timeout: Duration,
+    periods: GracePeriods,
+) -> io::Error {
     let check = || async {
         let addresses = lookup_host((name.host.as_str(), name.port)).await.ok()?;
         find_new_address(addresses.collect(), peer, connect_timeout).await
     };
-    let address = until_moved(check).await;
+    let address = until_moved(check, peer, &periods).await;
     warn!(%name, old = %peer, new = %address, "the host name has a new address; reconnecting");
     io::Error::new(
         io::ErrorKind::ConnectionAborted,
@@ -30,12 +47,26 @@ pub(crate) async fn host_moved(name: HostPort, peer: IpAddr, connect_timeout: Du
     )
 }
 
-async fn until_moved<F: Future<Output = Option<IpAddr>>>(check: impl Fn() -> F) -> IpAddr {
-    let mut pause = PAUSE_MIN;
+async fn until_moved<F: Future<Output = Option<IpAddr>>>(
+    check: impl Fn() -> F,
+    peer: IpAddr,
+    periods: &GracePeriods,
+) -> IpAddr {
+    let grace = periods.0.lock().get(&peer).copied().unwrap_or_default();
+    let (mut pause, mut missing_since) = (PAUSE_MIN, None::<Instant>);
     loop {
         sleep(pause).await;
         if let Some(address) = check().await {
-            return address;
+            if missing_since.get_or_insert_with(Instant::now).elapsed() >= grace {
+                let mut periods = periods.0.lock();
+                if periods.len() >= ADDRESSES_MAX {
+                    periods.pop_first();
+                }
+                periods.insert(peer, grace.max(PAUSE_MIN).saturating_mul(GRACE_FACTOR));
+                return address;
+            }
+        } else {
+            missing_since = None;
         }
         pause = (pause * 2).min(PAUSE_MAX);
     }
@@ -63,11 +94,11 @@ async fn find_new_address(
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
+    use std::future::ready;
     use std::net::Ipv4Addr;
 
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
     use tokio::net::{TcpListener, TcpSocket};
-    use tokio::time::Instant;
 
     use super::*;
     use crate::breakable_socket::BreakableSocket;
@@ -109,8 +140,38 @@ mod tests {
             times.borrow_mut().push(began.elapsed().as_secs());
             (times.borrow().len() == 10).then_some(HERE)
         };
-        assert_eq!(until_moved(check).await, HERE);
+        assert_eq!(
+            until_moved(check, ELSEWHERE, &GracePeriods::default()).await,
+            HERE
+        );
         assert_eq!(*times.borrow(), [2, 6, 14, 30, 62, 126, 254, 510, 810, 1110]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn partial_answers_stop_causing_reconnects_but_an_address_that_stays_away_is_left() {
+        const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+        let (began, periods) = (Instant::now(), GracePeriods::default());
+        let answer = || {
+            if began.elapsed().as_secs() % 140 < 70 {
+                HERE
+            } else {
+                ELSEWHERE
+            }
+        };
+        let (mut peer, mut reconnects) = (HERE, 0);
+        loop {
+            let check = move || ready(Some(answer()).filter(|address| *address != peer));
+            let Ok(next) = timeout(DAY, until_moved(check, peer, &periods)).await else {
+                break;
+            };
+            (peer, reconnects) = (next, reconnects + 1);
+            assert!(reconnects <= 12);
+        }
+        let new = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 3));
+        let moved = until_moved(|| ready(Some(new)), peer, &periods);
+        assert_eq!(timeout(DAY / 24, moved).await.unwrap(), new);
+        let moved = until_moved(|| ready(Some(peer)), new, &periods);
+        assert_eq!(timeout(PAUSE_MIN * 2, moved).await.unwrap(), peer);
     }
 
     #[tokio::test]
@@ -118,7 +179,10 @@ mod tests {
         let (_listener, address) = server().await;
         let (socket, mut wrong_server) = duplex(1);
         let name = address.to_string().parse().unwrap();
-        let mut socket = BreakableSocket::new(socket, host_moved(name, ELSEWHERE, TIMEOUT));
+        let mut socket = BreakableSocket::new(
+            socket,
+            host_moved(name, ELSEWHERE, TIMEOUT, GracePeriods::default()),
+        );
         socket.write_u8(1).await.unwrap();
         assert_eq!(wrong_server.read_u8().await.unwrap(), 1);
         wrong_server.write_u8(2).await.unwrap();

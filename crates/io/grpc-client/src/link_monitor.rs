@@ -40,6 +40,8 @@ pub struct LinkMonitor {
     clock: Clock,
     links: Links,
     paths: BTreeMap<PathKey, PingStream>,
+    /// They outlive the paths, because they remember which addresses they have left.
+    connectors: BTreeMap<String, Connector>,
     outcomes: (mpsc::Sender<Outcome>, mpsc::Receiver<Outcome>),
 }
 
@@ -56,6 +58,7 @@ impl LinkMonitor {
             clock,
             links: Links::new(LinkTimes::default(), has_tunnels),
             paths: BTreeMap::new(),
+            connectors: BTreeMap::new(),
             outcomes: mpsc::channel(OUTCOMES_QUEUED),
         }
     }
@@ -77,6 +80,7 @@ impl LinkMonitor {
                 Ok(()) = topology.changed() => {
                     let topology = topology.borrow_and_update().clone();
                     self.peers.links().identified.write().retain(|at| topology.peers.contains_key(at));
+                    self.connectors.retain(|at, _| topology.peers.contains_key(at));
                     let effects = self.links.follow(topology, self.peers.local_endpoints());
                     self.carry_out_all(effects);
                 }
@@ -178,11 +182,20 @@ impl LinkMonitor {
         }
     }
 
-    fn route(&self, endpoint: &str, route: &PathRoute) -> Route {
+    fn connector(&mut self, endpoint: &str) -> Result<Connector, BoxError> {
+        if let Some(known) = self.connectors.get(endpoint) {
+            return Ok(known.clone());
+        }
+        let connector = self.peers.connector(endpoint)?;
+        self.connectors.insert(endpoint.to_owned(), connector.clone());
+        Ok(connector)
+    }
+
+    fn route(&mut self, endpoint: &str, route: &PathRoute) -> Route {
         match route {
             PathRoute::Direct => Route::Direct,
             PathRoute::Tunnel(relay) => {
-                let relay = self.peers.connector(relay);
+                let relay = self.connector(relay);
                 relay.map_or(Route::Closed, |relay| tunnel::through(relay, endpoint.to_owned()))
             }
         }
@@ -190,13 +203,13 @@ impl LinkMonitor {
 
     fn open(&mut self, key: PathKey, route: &PathRoute) {
         let route = watch::Sender::new(self.route(&key.0, route)).subscribe();
-        let connector = self.peers.connector(&key.0);
+        let connector = self.connector(&key.0);
         let (pings, requests) = mpsc::channel(PINGS_QUEUED);
         let (outcomes, own) = (self.outcomes.0.clone(), key.clone());
         let task = tokio::spawn(async move {
             let Err(error) = match connector {
                 Ok(connector) => exchange(connector.with_route(route), requests, &own, &outcomes).await,
-                Err(error) => Err(error.into()),
+                Err(error) => Err(error),
             };
             let _ = outcomes.send((own, Err(failure(&*error)))).await;
         });
