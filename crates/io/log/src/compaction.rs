@@ -17,7 +17,7 @@ mod writer;
 use strom_types::{ExpiryHold, Offset, TopicIdPartition, WallMs};
 use thiserror::Error;
 
-pub use self::skip::{SkipError, skip_damage};
+pub use self::skip::{SkipError, SkipPlan, skip_damage};
 use crate::error::LogError;
 
 /// A topic's settings, under Kafka's names.

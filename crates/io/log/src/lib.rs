@@ -18,6 +18,7 @@ mod error;
 mod format;
 mod index;
 pub mod inspect;
+mod intact_batches;
 mod log;
 mod partition_dirs;
 mod producers;
@@ -33,7 +34,7 @@ mod walk;
 
 pub use compaction::{
     CompactionConfig, CompactionControl, CompactionError, CompactionMemory, CompactionStats, CompactionTerms,
-    Dirtiness, SkipError, skip_damage,
+    Dirtiness, SkipError, SkipPlan, skip_damage,
 };
 pub use config::{
     AppendInfo, FollowerAppend, LeaderAppend, LogConfig, LogDirConfig, ReadChunk, SyncMode, TailChunk,

@@ -11,6 +11,8 @@ use strom_kafka_codec::messages::SkipDamageRequest;
 use strom_kafka_codec::messages::skip_damage_request::ConfirmedOffsets;
 use strom_testkit::{Cluster, Wiring};
 
+use crate::command_line::{strom, succeeds};
+
 const TOPIC: &str = "rotten";
 const RECORDS: i64 = 20;
 /// The position of the magic byte in a batch, which a read checks even without verifying the CRC.
@@ -188,4 +190,45 @@ async fn damage_on_all_replicas_is_skipped_once_all_have_confirmed_it() {
         copy.starts_with(&stored(&cluster, leader)).then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+async fn the_command_skips_only_what_all_replicas_lack_and_a_move_gets_past_it() {
+    let mut cluster = cluster_with_records().await;
+    cluster.allow_log("skipped damaged records");
+    assert_eq!(reassign(&cluster, TOPIC, 0, Some(&[0, 1])).await, NONE);
+    wait_in_sync(&cluster, TOPIC, 2).await;
+    for (id, batches) in [(0, [9, 10]), (1, [10, 11])] {
+        cluster.stop(broker(id)).await;
+        for nth in batches {
+            corrupt(&cluster, id, |bytes| batch_at(bytes, nth) + MAGIC_AT);
+        }
+        cluster.restart(broker(id)).await;
+        wait_in_sync(&cluster, TOPIC, 2).await;
+    }
+    let command = format!("topic skip-damage {TOPIC} -p 0");
+    let shown = until("the leader knows of the damage", || async {
+        let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+        fetch(&mut raw, TOPIC, 0, 10).await;
+        let (_, text) = strom(&cluster, &format!("{command} --dry-run")).await;
+        text.contains("FIRST-OFFSET").then_some(text)
+    })
+    .await;
+    assert_eq!(
+        Vec::from_iter(shown.split_whitespace()),
+        ["FIRST-OFFSET", "LAST-OFFSET", "10", "10"]
+    );
+    let done = succeeds(&cluster, &format!("{command} --yes")).await;
+    assert!(done.contains("damage skipped"), "{done}");
+
+    assert_eq!(reassign(&cluster, TOPIC, 0, Some(&[2])).await, NONE);
+    until("the new replica serves", || async {
+        let has_moved = leader_and_isr(&cluster, TOPIC).await == (2, vec![2]);
+        let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+        (has_moved && fetch(&mut raw, TOPIC, 0, 0).await.error_code == NONE).then_some(())
+    })
+    .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let expected = (0..RECORDS).filter(|n| *n != 10).map(|n| (n, value(n)));
+    assert_eq!(read_all(&mut raw, TOPIC, 0, 0).await, Vec::from_iter(expected));
 }

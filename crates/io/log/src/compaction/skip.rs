@@ -1,8 +1,9 @@
 //! Gives up damaged records: rewrites their segment with empty batches in their place, as compaction leaves them.
 
 mod markers;
+mod plan;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -10,12 +11,15 @@ use strom_records::{Batch, BatchHeader, ControlMarker, HEADER_LEN, MarkerKind, e
 use strom_types::{LeaderEpoch, Offset};
 use thiserror::Error;
 
-use self::markers::{StandInMarkers, place_markers};
+use self::markers::{NextMarkers, StandInMarkers, place_markers, record_marker};
+use self::plan::SegmentPiece;
+pub use self::plan::SkipPlan;
 use super::pass::{Pass, TemporaryFiles};
 use super::writer::SegmentWriter;
 use super::{CompactionControl, CompactionError};
 use crate::batch_reader::{BatchReader, ReadFault};
 use crate::error::LogError;
+use crate::intact_batches::visit_intact;
 use crate::log::{DamagedRange, Log, Replacement, SourceSegment};
 use crate::producers::{AbortedTransaction, ProducerState, Producers, decode_snapshot};
 use crate::segment::Segment;
@@ -33,9 +37,11 @@ pub enum SkipError {
     #[error(transparent)]
     Rewrite(#[from] CompactionError),
     /// A retry can succeed soon.
-    #[error("the segment is still being written, replicated or compacted, or it has an open transaction")]
+    #[error("the segment is still being written or compacted. Run the command again")]
     Busy,
-    #[error("the transaction markers at offset {0} cannot be reconstructed")]
+    #[error(
+        "the transaction markers at offset {0} cannot be reconstructed. Restore the topic, or use `strom topic delete-records`"
+    )]
     UnknownMarkers(Offset),
 }
 
@@ -51,16 +57,18 @@ impl CompactionControl for Unthrottled {
     }
 }
 
-/// Drops the `ranges` that [`find_exact_damage`](crate::LogRepair::find_exact_damage) has returned for one segment,
-/// atomically. Their bytes are saved as `<offset>.skipped`. Reads and writes the whole segment.
-pub fn skip_damage(log: &Log, ranges: &[DamagedRange], high_watermark: Offset) -> Result<(), SkipError> {
+/// Rewrites a whole segment atomically. The damaged bytes are saved as `<offset>.skipped`.
+///
+/// It does not wait for the high watermark, which followers that are stuck at the damage hold back. All offsets keep
+/// their leader epochs, so the log can still be truncated.
+pub fn skip_damage(log: &Log, plan: &SkipPlan) -> Result<(), SkipError> {
+    let ranges = &plan.ranges;
     let Some(base) = ranges.first().map(|range| range.segment.start) else {
         return Ok(());
     };
     let _turn = log.compaction.try_lock().ok_or(SkipError::Busy)?;
     log.repair().complete_segment(base)?;
-    let stable_end = log.last_stable_offset(high_watermark)?;
-    let cleanable = log.state.lock().cleanable(stable_end, &log.files.dir.wal);
+    let cleanable = log.state.lock().cleanable(Offset::MAX, &log.files.dir.wal);
     if !ranges.iter().all(|range| log.repair().has(range)) {
         return Err(CompactionError::ConcurrentChange.into());
     }
@@ -71,17 +79,20 @@ pub fn skip_damage(log: &Log, ranges: &[DamagedRange], high_watermark: Offset) -
         .ok_or(SkipError::Busy)?;
     let pass = Pass::new(log, &Unthrottled, generation, IO_BYTES);
     let mut leftovers = TemporaryFiles { of: Some(log) };
+    // These are read first, so that a transaction that is aborted meanwhile is not taken for a committed one.
+    let undecided = open_transactions(&log.state.lock().producers);
     let rewrite = SegmentRewrite {
         pass: &pass,
         source,
         writer: SegmentWriter::new(&pass, Segment::new(base), None),
         producers: producers_before(&pass, &sources, base)?,
-        aborted: log.aborted_transactions(base, source.end)?,
+        undecided,
+        aborted: log.aborted_transactions(base, log.log_end_offset())?,
         epoch: LeaderEpoch(0),
     };
     let is_replaced = log.replacer().replace_segments(Replacement {
         sources: &[source],
-        segment: rewrite.run(ranges)?,
+        segment: rewrite.run(plan)?,
         generation,
         lacks_markers: false,
     })?;
@@ -90,6 +101,12 @@ pub fn skip_damage(log: &Log, ranges: &[DamagedRange], high_watermark: Offset) -
     }
     leftovers.of = None;
     Ok(())
+}
+
+fn open_transactions(producers: &Producers) -> Vec<ProducerState> {
+    let mut open = producers.states();
+    open.retain(|producer| producer.txn_start_offset >= 0);
+    open
 }
 
 /// Replays the segments between the last snapshot and `base`.
@@ -135,29 +152,47 @@ fn read_batches(
     }
 }
 
+fn read_piece(
+    pass: &Pass<'_>,
+    source: &SourceSegment,
+    piece: &SegmentPiece,
+    visit: &mut dyn FnMut(&Batch) -> Result<(), CompactionError>,
+) -> Result<(), CompactionError> {
+    match piece {
+        SegmentPiece::Own(bytes) => {
+            read_batches(pass, source, bytes.start..bytes.end.min(source.size), visit)
+        }
+        SegmentPiece::Copied(batch) => visit(batch),
+        SegmentPiece::Lost(_) => Ok(()),
+    }
+}
+
 struct SegmentRewrite<'a> {
     pass: &'a Pass<'a>,
     source: SourceSegment,
     writer: SegmentWriter<'a>,
     /// As a follower sees them that has copied the new segment so far.
     producers: Producers,
+    /// The producers with an open transaction at the log's end.
+    undecided: Vec<ProducerState>,
     aborted: Vec<AbortedTransaction>,
     /// The epoch of the last batch.
     epoch: LeaderEpoch,
 }
 
 impl SegmentRewrite<'_> {
-    fn run(mut self, ranges: &[DamagedRange]) -> Result<Segment, SkipError> {
+    fn run(mut self, plan: &SkipPlan) -> Result<Segment, SkipError> {
         let (pass, source) = (self.pass, self.source);
-        let start_of = |at: usize| ranges.get(at).map_or(source.size, |range| range.bytes.start);
-        read_batches(pass, &source, 0..start_of(0), &mut |batch| self.push(batch))?;
-        for (at, range) in ranges.iter().enumerate() {
-            let intact = range.bytes.end..start_of(at + 1);
-            let markers = self.markers(&range.offsets, intact.clone())?;
-            self.save(range)?;
-            self.fill(&range.offsets, &markers)?;
-            read_batches(pass, &source, intact, &mut |batch| self.push(batch))?;
+        let mut pieces = plan.pieces.as_slice();
+        while let Some((piece, later)) = pieces.split_first() {
+            if let SegmentPiece::Lost(lost) = piece {
+                let markers = self.markers(lost, later)?;
+                self.fill(lost, &markers)?;
+            }
+            read_piece(pass, &source, piece, &mut |batch| self.push(batch))?;
+            pieces = later;
         }
+        plan.ranges.iter().try_for_each(|range| self.save(range))?;
         self.aborted.retain(|txn| txn.last_offset < source.end);
         self.aborted.sort_unstable_by_key(|txn| txn.last_offset);
         let aborted = source.has_aborted.then_some(self.aborted.as_slice());
@@ -172,19 +207,26 @@ impl SegmentRewrite<'_> {
         self.writer.push(&batch.header, &batch.bytes)
     }
 
-    /// `intact` are the bytes that follow the `lost` offsets.
-    fn markers(&self, lost: &Range<Offset>, intact: Range<u64>) -> Result<StandInMarkers, SkipError> {
-        let (mut open, mut next) = (self.producers.states(), BTreeMap::new());
-        open.retain(|producer| producer.txn_start_offset >= 0);
-        if !open.is_empty() {
-            read_batches(self.pass, &self.source, intact, &mut |batch| {
-                if let Ok(marker) = ControlMarker::of(batch) {
-                    next.entry(batch.header.producer_id).or_insert(marker.kind);
-                }
-                Ok(())
+    /// `later` are the pieces that follow the `lost` offsets. Later segments are read only until the markers fit.
+    fn markers(&self, lost: &Range<Offset>, later: &[SegmentPiece]) -> Result<StandInMarkers, SkipError> {
+        let (open, mut next) = (open_transactions(&self.producers), NextMarkers::new());
+        for piece in later {
+            if next.len() < open.len() {
+                read_piece(self.pass, &self.source, piece, &mut |batch| {
+                    record_marker(&mut next, &open, batch);
+                    Ok(())
+                })?;
+            }
+        }
+        let place = |next: &NextMarkers| place_markers(lost, &open, &self.aborted, &self.undecided, next);
+        if place(&next).is_none() {
+            let log = self.pass.log;
+            let rest = self.source.end..log.log_end_offset();
+            visit_intact(&*log.files.dir.storage, log.path(), &rest, &mut |batch| {
+                !record_marker(&mut next, &open, batch) || place(&next).is_none()
             })?;
         }
-        place_markers(lost, &open, &self.aborted, &next).ok_or(SkipError::UnknownMarkers(lost.start))
+        place(&next).ok_or(SkipError::UnknownMarkers(lost.start))
     }
 
     /// A batch begins with each leader epoch, so that followers derive the same epochs.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use strom_locks::Mutex;
+use strom_records::Batch;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use uuid::Uuid;
 
@@ -16,8 +17,9 @@ use crate::batch_reader::{BatchReader, ReadFault};
 use crate::batch_search::next_intact_batch;
 use crate::error::LogError;
 use crate::index::find_in_file;
+use crate::intact_batches::{segment_bases, visit_intact};
 use crate::partition_dirs::{DAMAGE_MARK_SUFFIX, DAMAGED_SUFFIX};
-use crate::segment::{SegmentFile, offset_of_name};
+use crate::segment::SegmentFile;
 use crate::storage::remove_file_if_exists;
 
 const READ_BYTES: usize = 1 << 20;
@@ -152,6 +154,16 @@ impl DamagedLogFiles<'_> {
         self.read_files(id, &self.dir.shared.path.join(id.to_string()), offsets)
     }
 
+    /// Visits the intact batches that begin at these offsets, for as long as `visit` returns `true`.
+    pub fn visit_intact(
+        &self,
+        log: &SetAsideLog,
+        offsets: &Range<Offset>,
+        visit: &mut dyn FnMut(&Batch) -> bool,
+    ) -> Result<(), LogError> {
+        visit_intact(&*self.dir.shared.storage, &log.path, offsets, visit)
+    }
+
     fn read_files(
         &self,
         id: TopicIdPartition,
@@ -201,13 +213,6 @@ impl DamagedLogFiles<'_> {
 
     /// The base offsets, in order.
     fn segments(&self, log: &Path) -> io::Result<Vec<Offset>> {
-        let entries = self.dir.shared.storage.list(log)?;
-        let mut bases = Vec::from_iter(
-            entries
-                .iter()
-                .filter_map(|entry| offset_of_name(&entry.name, "log")),
-        );
-        bases.sort_unstable();
-        Ok(bases)
+        segment_bases(&*self.dir.shared.storage, log)
     }
 }

@@ -6,10 +6,11 @@
 
 mod segment_scan;
 
+use std::io;
 use std::ops::Range;
 
 use bytes::Bytes;
-use strom_records::{BatchHeader, BatchIter, HEADER_LEN};
+use strom_records::{Batch, BatchHeader, BatchIter, HEADER_LEN};
 use strom_types::{LeaderEpoch, Offset};
 
 use self::segment_scan::{ScanBasis, SegmentScan};
@@ -18,6 +19,7 @@ use crate::batch_reader::BatchOrder;
 use crate::epoch_cache::EpochCache;
 use crate::error::LogError;
 use crate::index::{ActiveIndex, INDEX_BYTES_MAX, OffsetEntry};
+use crate::intact_batches::visit_intact;
 use crate::segment::SegmentFile;
 use crate::storage::{read_file, write_all_at};
 
@@ -143,6 +145,24 @@ impl LogRepair<'_> {
             next = range.offsets.end;
         }
         Ok(true)
+    }
+
+    /// Visits the intact batches that begin at these offsets, for as long as `visit` returns `true`.
+    pub fn visit_intact(
+        &self,
+        offsets: &Range<Offset>,
+        visit: &mut dyn FnMut(&Batch) -> bool,
+    ) -> Result<(), LogError> {
+        // This also works where the disk cannot read the damaged bytes.
+        if self.lacks(offsets)? {
+            return Ok(());
+        }
+        let (files, own) = (&self.log.files, self.log.opened()?.offsets);
+        if own.written.offset < offsets.end.min(own.end) {
+            let error = io::Error::other("the records are still being written");
+            return Err(LogError::io("read", &files.path, error));
+        }
+        visit_intact(&*files.dir.storage, &files.path, offsets, visit)
     }
 
     /// Begins a new segment if the one at `base` is still active.

@@ -381,8 +381,8 @@ impl BrokerControl for Control {
         let confirmed = self
             .blocking(move |this| damage::confirm_loss(&this.broker, &request))
             .await?;
-        confirmed.into_inner().map_err(Status::failed_precondition)?;
-        Ok(Response::new(v1::ConfirmLossReply {}))
+        let reply = confirmed.into_inner().map_err(Status::failed_precondition)?;
+        Ok(Response::new(reply))
     }
 
     async fn find_backup_topic(

@@ -1,22 +1,24 @@
-//! Skips damaged records once every other replica has confirmed that it lacks them.
+//! Takes the damaged records that any other replica has, and skips the rest.
 //!
 //! Only the leader changes its log. Followers that have stopped at the damage continue. Those with the same damage find
 //! that the leader can serve these offsets again, and copy its log.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::partition::Partition;
 use strom_grpc_client::Peers;
-use strom_log::{DamagedRange, LogError, SkipError, skip_damage};
+use strom_log::{LogError, SkipError, SkipPlan, skip_damage};
 use strom_metadata::{Image, SAFE_MODE_LEVEL};
 use strom_proto::convert::{partition_key, service_error, topic_id_partition};
 use strom_proto::status::to_status;
 use strom_proto::v1;
 use strom_proto::v1::broker_control_client::BrokerControlClient;
+use strom_records::Batch;
 use strom_tasks::join;
-use strom_types::{BrokerId, ErrorCode};
+use strom_types::{BrokerId, ErrorCode, Offset};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -27,6 +29,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// A segment that was active must first be synced, and released by the write-ahead log.
 const BUSY_MAX: Duration = Duration::from_secs(20);
 const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// The batches of other replicas are held in memory.
+const COPY_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SkipRefusal {
@@ -61,7 +65,15 @@ fn replica(broker: &Broker, key: Option<&v1::PartitionKey>) -> Option<Arc<Partit
         .get(topic_id_partition(&key.topic_id, key.partition).ok()?)
 }
 
-/// Returns the damaged ranges of the first damaged segment, and skips them if the request confirms exactly these.
+fn damaged_offsets(offsets: &Range<Offset>) -> v1::DamagedOffsets {
+    v1::DamagedOffsets {
+        start: offsets.start,
+        end: offsets.end,
+    }
+}
+
+/// Returns the offsets of the first damaged segment that no replica has, and skips them if the request confirms exactly
+/// these. If there are none, the segment is repaired without a confirmation.
 pub(super) async fn skip(
     broker: &Broker,
     peers: &Peers,
@@ -87,17 +99,12 @@ pub(super) async fn skip(
         Some(offset) => join(spawn_blocking(move || log.repair().find_exact_damage(offset))).await?,
         None => Vec::new(),
     };
-    let lost = Vec::from_iter(ranges.iter().map(|range| v1::DamagedOffsets {
-        start: range.offsets.start,
-        end: range.offsets.end,
-    }));
     let is_dry_run = request.confirmed.is_empty();
-    if !is_dry_run && request.confirmed != lost {
-        return Err(SkipRefusal::Changed);
+    if ranges.is_empty() {
+        return is_dry_run.then(Vec::new).ok_or(SkipRefusal::Changed);
     }
-    if lost.is_empty() {
-        return Ok(lost);
-    }
+    let damaged = Vec::from_iter(ranges.iter().map(|range| damaged_offsets(&range.offsets)));
+    let mut copies = Vec::new();
     let state = image.partition(key).ok_or(SkipRefusal::NotLeader)?;
     let others = Vec::from_iter(state.replicas.iter().copied().filter(|id| *id != broker.id()));
     for other in others {
@@ -105,18 +112,28 @@ pub(super) async fn skip(
             cluster_id: image.cluster_id().to_owned(),
             broker_id: other.get(),
             key: Some(partition_key(key)),
-            ranges: lost.clone(),
+            ranges: damaged.clone(),
         };
         let confirmed = call_replica(&image, peers, question).await;
-        confirmed.map_err(|reason| SkipRefusal::MayHaveCopy(other, reason))?;
+        let reply = confirmed.map_err(|reason| SkipRefusal::MayHaveCopy(other, reason))?;
+        copies.push(reply.records);
     }
-    if !is_dry_run {
-        rewrite(&partition, &ranges).await?;
+    let log = partition.log();
+    let plan = join(spawn_blocking(move || SkipPlan::new(&log, ranges, copies))).await;
+    let lost = Vec::from_iter(plan.lost().iter().map(damaged_offsets));
+    if request.confirmed == lost {
+        rewrite(&partition, &Arc::new(plan)).await?;
+    } else if !is_dry_run {
+        return Err(SkipRefusal::Changed);
     }
     Ok(lost)
 }
 
-async fn call_replica(image: &Image, peers: &Peers, request: v1::ConfirmLossRequest) -> Result<(), String> {
+async fn call_replica(
+    image: &Image,
+    peers: &Peers,
+    request: v1::ConfirmLossRequest,
+) -> Result<v1::ConfirmLossReply, String> {
     let other = image
         .broker(BrokerId(request.broker_id))
         .filter(|other| !other.fenced);
@@ -124,25 +141,25 @@ async fn call_replica(image: &Image, peers: &Peers, request: v1::ConfirmLossRequ
     let transport = peers
         .control(&other.endpoint)
         .map_err(|error| error.to_string())?;
-    let mut client = BrokerControlClient::new(transport);
+    let mut client = BrokerControlClient::new(transport).max_decoding_message_size(2 * COPY_BYTES_MAX);
     match timeout(CALL_TIMEOUT, client.confirm_loss(request)).await {
-        Ok(Ok(_)) => Ok(()),
+        Ok(Ok(reply)) => Ok(reply.into_inner()),
         Ok(Err(status)) => Err(status.message().to_owned()),
         Err(_) => Err("it does not answer".to_owned()),
     }
 }
 
-async fn rewrite(partition: &Arc<Partition>, ranges: &[DamagedRange]) -> Result<(), SkipRefusal> {
+async fn rewrite(partition: &Arc<Partition>, plan: &Arc<SkipPlan>) -> Result<(), SkipRefusal> {
     let deadline = Instant::now() + BUSY_MAX;
     loop {
         partition
             .admit_read(None, None)
             .map_err(|_| SkipRefusal::NotLeader)?;
-        let (partition, ranges) = (partition.clone(), ranges.to_vec());
+        let (partition, plan) = (partition.clone(), plan.clone());
         // It continues if the caller is gone, so it logs the loss itself.
         let attempt = move || -> Result<(), SkipError> {
-            skip_damage(&partition.log(), &ranges, partition.high_watermark())?;
-            let offsets = Vec::from_iter(ranges.iter().map(|range| &range.offsets));
+            skip_damage(&partition.log(), &plan)?;
+            let offsets = plan.lost();
             warn!(topic = %partition.topic(), partition = partition.key().partition, ?offsets, "skipped damaged records");
             Ok(())
         };
@@ -153,33 +170,39 @@ async fn rewrite(partition: &Arc<Partition>, ranges: &[DamagedRange]) -> Result<
     }
 }
 
-/// The error says why this broker may have some of the records. Reads from the disk.
-pub(super) fn confirm_loss(broker: &Broker, request: &v1::ConfirmLossRequest) -> Result<(), String> {
+/// Reads what the replica and its earlier logs have of the records. The error says why this broker may have more.
+pub(super) fn confirm_loss(
+    broker: &Broker,
+    request: &v1::ConfirmLossRequest,
+) -> Result<v1::ConfirmLossReply, String> {
     if request.broker_id != broker.id().get() || request.cluster_id != broker.metadata().peek().cluster_id() {
         return Err("another broker has its address".to_owned());
     }
     let partition = replica(broker, request.key.as_ref()).ok_or("its replica is offline")?;
-    let mut set_aside = broker
-        .dirs()
-        .online()
-        .flat_map(|dir| dir.damaged().set_aside_logs());
-    if let Some(old) = set_aside.find(|old| old.id == partition.key()) {
-        return Err(format!("it keeps an earlier log in {}", old.path.display()));
-    }
-    let log = partition.log();
+    let (log, mut records) = (partition.log(), Vec::new());
+    let mut collect = |batch: &Batch| {
+        records.extend_from_slice(&batch.bytes);
+        records.len() <= COPY_BYTES_MAX
+    };
     for &v1::DamagedOffsets { start, end } in &request.ranges {
-        if !log
-            .repair()
-            .lacks(&(start..end))
-            .map_err(|error| error.to_string())?
-        {
-            return Err(format!(
-                "its log is intact at some offsets from {start} to {}",
-                end.saturating_sub(1)
-            ));
+        let visited = log.repair().visit_intact(&(start..end), &mut collect);
+        visited.map_err(|error| error.to_string())?;
+        for dir in broker.dirs().online() {
+            let set_aside = dir.damaged().set_aside_logs();
+            for old in set_aside.iter().filter(|old| old.id == partition.key()) {
+                let visited = dir.damaged().visit_intact(old, &(start..end), &mut collect);
+                visited.map_err(|error| error.to_string())?;
+            }
         }
         // A follower replaces its log only if it knows of its own damage.
         broker.context().damaged_logs().suspect(partition.key(), start);
     }
-    Ok(())
+    if records.len() > COPY_BYTES_MAX {
+        return Err(
+            "it has over 64 MiB of them. Make it the leader, or reassign the partition without it".to_owned(),
+        );
+    }
+    Ok(v1::ConfirmLossReply {
+        records: records.into(),
+    })
 }

@@ -1,25 +1,41 @@
 //! Decides which transaction markers stand in for those that a damaged range may have had.
 //!
-//! All transactions that began before the range have ended. So each is in the index of aborted transactions, or it was
+//! A transaction that began before the range is still open, or it is in the index of aborted transactions, or it was
 //! committed. An early commit marker does no harm: the producer's later records end with the original one.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use strom_records::MarkerKind;
+use strom_records::{Batch, ControlMarker, MarkerKind};
 use strom_types::{Offset, ProducerId};
 
 use crate::producers::{AbortedTransaction, ProducerState};
 
 pub(super) type StandInMarkers = BTreeMap<Offset, (ProducerState, MarkerKind)>;
+/// The first intact marker of some producers after a range.
+pub(super) type NextMarkers = BTreeMap<ProducerId, (Offset, MarkerKind)>;
 
-/// `open` are the producers with a transaction at the start of `lost`. `next` has the first intact marker of some
-/// producers after it. `None` if the range has too few offsets for the markers.
+/// Returns whether the batch is the first marker of one of the `open` producers.
+pub(super) fn record_marker(next: &mut NextMarkers, open: &[ProducerState], batch: &Batch) -> bool {
+    let Ok(marker) = ControlMarker::of(batch) else {
+        return false;
+    };
+    let id = batch.header.producer_id;
+    let is_first = !next.contains_key(&id) && open.iter().any(|producer| producer.producer_id == id);
+    if is_first {
+        next.insert(id, (batch.header.base_offset, marker.kind));
+    }
+    is_first
+}
+
+/// `open` are the producers with a transaction at the start of `lost`, and `undecided` those with one at the log's end.
+/// `None` if the range has too few offsets for the markers.
 pub(super) fn place_markers(
     lost: &Range<Offset>,
     open: &[ProducerState],
     aborted: &[AbortedTransaction],
-    next: &BTreeMap<ProducerId, MarkerKind>,
+    undecided: &[ProducerState],
+    next: &NextMarkers,
 ) -> Option<StandInMarkers> {
     let (mut markers, mut commits) = (StandInMarkers::new(), Vec::new());
     for producer in open {
@@ -27,18 +43,20 @@ pub(super) fn place_markers(
         let own = aborted
             .iter()
             .filter(|txn| txn.producer_id == id && txn.last_offset >= lost.start);
-        match own.min_by_key(|txn| txn.first_offset) {
-            Some(txn) if txn.first_offset < lost.start => {
-                if txn.last_offset < lost.end {
-                    markers.insert(txn.last_offset, (*producer, MarkerKind::Abort));
-                }
+        let own = own.map(|txn| (txn.first_offset, txn.last_offset));
+        // An open transaction may yet be aborted.
+        let pending = undecided
+            .iter()
+            .filter(|state| state.producer_id == id)
+            .map(|state| (state.txn_start_offset, Offset::MAX));
+        let (first, last) = own.chain(pending).min().unwrap_or((Offset::MAX, Offset::MAX));
+        if first < lost.start {
+            if last < lost.end {
+                markers.insert(last, (*producer, MarkerKind::Abort));
             }
-            _ if next.get(&id) == Some(&MarkerKind::Commit) => {}
+        } else if !matches!(next.get(&id), Some((offset, MarkerKind::Commit)) if *offset < first) {
             // The marker must not fall into the producer's next aborted transaction.
-            later => commits.push((
-                later.map_or(lost.end, |txn| txn.first_offset.min(lost.end)),
-                *producer,
-            )),
+            commits.push((first.min(lost.end), *producer));
         }
     }
     commits.sort_by_key(|(end, _)| *end);
