@@ -18,6 +18,7 @@ fn brokers() -> Vec<Broker> {
         takes_replicas: true,
         is_last_resort: false,
         room: u64::MAX / 2,
+        reserve: 0,
     };
     (0..BROKERS).map(broker).collect()
 }

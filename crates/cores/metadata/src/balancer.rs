@@ -16,6 +16,7 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use strom_config::{BalancerConfig, BalancerMode, ConfigMap};
@@ -50,7 +51,7 @@ fn balancer_config(image: &Image, static_configs: &ConfigMap) -> BalancerConfig 
 }
 
 fn plan_interval(image: &Image, config: &BalancerConfig) -> Duration {
-    if !image.has_move_requests() {
+    if !image.has_move_requests() || image.moves.is_stuck {
         return config.interval;
     }
     let partitions = u32::try_from(image.partition_count()).unwrap_or(u32::MAX);
@@ -125,10 +126,7 @@ impl Balancer {
         let mut is_outdated = std::mem::replace(&mut self.config, config) != config;
         is_outdated |= self.outages.follow(image, &config, now);
         self.plan_interval = plan_interval(image, &config);
-        if self.requests.version != image.moves.version {
-            self.requests = MoveRequests::new(image.moves.version, now);
-            is_outdated = true;
-        }
+        is_outdated |= self.requests.follow(image, &self.moves, now);
         let obstacle = obstacle_in(image).filter(|_| config.mode != BalancerMode::Off);
         let is_on = config.mode != BalancerMode::Off && obstacle.is_none();
         if is_on != self.rules.is_some() {
@@ -196,10 +194,11 @@ impl Balancer {
         };
         let automatic = self.rules.as_mut().map(|rules| rules.plan(&round));
         let (mut planned, obstacles) = automatic.unwrap_or_default();
-        let requested = self.requests.plan(&round);
-        let can_wait = planned.iter().all(|next| next.rule == BalancerRule::Balance);
-        if can_wait && (image.moves.is_rebalancing || !requested.is_empty()) {
-            planned = requested;
+        let requested = self.requests.plan(&round, &planned);
+        if image.moves.is_rebalancing || !requested.is_empty() {
+            planned.retain(|next| next.rule != BalancerRule::Balance);
+            let taken: BTreeSet<_> = planned.iter().map(|next| next.key).collect();
+            planned.extend(requested.into_iter().filter(|next| !taken.contains(&next.key)));
         }
         self.obstacles = obstacles;
         self.moves.replace_waiting(planned, &self.config, now);

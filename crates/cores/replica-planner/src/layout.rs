@@ -16,6 +16,7 @@ pub(crate) struct Load {
     pub(crate) bytes: u64,
     /// What is left of [`Broker::room`].
     pub(crate) room: u64,
+    reserve: u64,
     is_last_resort: bool,
 }
 
@@ -47,6 +48,7 @@ impl<'a> Layout<'a> {
         let usable = brokers.iter().filter(|broker| broker.takes_replicas);
         let empty = |broker: &Broker| Load {
             room: broker.room,
+            reserve: broker.reserve,
             is_last_resort: broker.is_last_resort,
             ..Load::default()
         };
@@ -173,8 +175,8 @@ impl<'a> Layout<'a> {
         self.replicas_in_same_rack(at, old, new) <= self.replicas_in_same_rack(at, old, old)
     }
 
-    /// The best broker to replace `old`: no last resort, then in a rack without other replicas, then with the fewest
-    /// replicas, bytes, partitions of the same topic and, for a preferred leader, leaderships.
+    /// The best broker to replace `old`: no last resort, then in a rack without other replicas, then outside its reserve,
+    /// then with the fewest replicas, bytes, partitions of the same topic and, for a preferred leader, leaderships.
     pub(crate) fn best_broker(&self, at: usize, old: i32) -> Option<i32> {
         let relative = |load: f64, mean: f64| if mean > 0.0 { load / mean } else { 0.0 };
         let leads = self.replicas(at).first() == Some(&old);
@@ -197,7 +199,12 @@ impl<'a> Layout<'a> {
             .iter()
             .filter(|(id, _)| !self.replicas(at).contains(id) && self.fits(at, **id));
         let ranked = free.map(|(id, load)| {
-            let class = (load.is_last_resort, self.replicas_in_same_rack(at, old, *id));
+            let needs_reserve = self.bytes(at) >= load.room.saturating_sub(load.reserve);
+            let class = (
+                load.is_last_resort,
+                self.replicas_in_same_rack(at, old, *id),
+                needs_reserve,
+            );
             (class, cost(load), *id)
         });
         let best = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));

@@ -14,6 +14,8 @@ pub struct Broker {
     pub is_last_resort: bool,
     /// New replicas must together be smaller than this. Replicas that leave do not add to it, because they leave later.
     pub room: u64,
+    /// The last bytes of `room`. A replica that has to move uses them only if no broker in an equally good rack has others.
+    pub reserve: u64,
 }
 
 /// What a plan may change. Replicas in [`Partition::leaving`] move in any case.

@@ -25,16 +25,24 @@ pub fn rebalance(brokers: &[Broker], partitions: &[Partition]) -> Plan {
 
 /// Like [`rebalance`], but only if a partition could use more racks, or a broker is more than 20 % from the mean. The plan
 /// must also change that broker by 10 % of the mean, because racks of different sizes keep a cluster uneven.
+/// Otherwise, only leaders change, and only if those of a topic are uneven.
 pub fn rebalance_if_uneven(brokers: &[Broker], partitions: &[Partition]) -> Plan {
     let mut layout = Layout::of(brokers, partitions);
     let outliers = layout.outliers();
     let gains_racks = layout.spread_over_racks();
-    if !gains_racks && outliers.is_empty() {
-        return Plan::default();
+    if gains_racks || !outliers.is_empty() {
+        let plan = layout.balance();
+        if gains_racks || outliers.iter().any(|outlier| outlier.has_changed(&layout)) {
+            return plan;
+        }
+        layout = Layout::of(brokers, partitions);
     }
-    let plan = layout.balance();
-    match gains_racks || outliers.iter().any(|outlier| outlier.has_changed(&layout)) {
-        true => plan,
+    layout.balance_leaders();
+    match layout.corrects_leaders_of_a_topic() {
+        true => Plan {
+            moves: layout.moves(),
+            ..Default::default()
+        },
         false => Plan::default(),
     }
 }
@@ -76,6 +84,19 @@ impl Layout<'_> {
             outliers.extend(all.filter(|one| one.value.abs_diff(mean) > tolerated.max(mean / 5)));
         }
         outliers
+    }
+
+    /// Whether a broker's leaderships of a topic differ from the planned ones by more than 20 %, and by more than one.
+    fn corrects_leaders_of_a_topic(&self) -> bool {
+        let mut led: BTreeMap<(usize, i32), (u64, u64)> = BTreeMap::new();
+        for (at, partition) in self.partitions.iter().enumerate() {
+            if let Some((old, new)) = partition.replicas.first().zip(self.replicas(at).first()) {
+                led.entry((self.topic(at), *old)).or_default().0 += 1;
+                led.entry((self.topic(at), *new)).or_default().1 += 1;
+            }
+        }
+        led.into_values()
+            .any(|(now, planned)| now.abs_diff(planned) > (planned / 5).max(1))
     }
 
     fn balance(&mut self) -> Plan {

@@ -23,6 +23,7 @@ fn broker(id: i32, rack: Option<&str>) -> Broker {
         takes_replicas: true,
         is_last_resort: false,
         room: u64::MAX,
+        reserve: 0,
     }
 }
 

@@ -11,7 +11,7 @@ pub use strom_replica_planner::{Broker, Move, Obstacle, Partition, Plan, drain, 
 
 pub use self::broker_drain::{BrokerDrain, DrainState, stuck_reasons};
 pub use self::cordon::{CORDONED, cordon, uncordon};
-pub use self::requests::{cancel_requests, move_requests, request_rebalance};
+pub use self::requests::{cancel_requests, draining_broker, move_requests, request_rebalance};
 pub use self::rounds::Rounds;
 pub use self::survey::{Survey, survey};
 pub use self::throttle::Throttle;

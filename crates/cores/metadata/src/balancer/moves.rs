@@ -115,7 +115,7 @@ impl CopyClass {
 }
 
 /// The replicas that a reassignment still has to copy.
-fn copies(state: &PartitionState) -> impl Iterator<Item = BrokerId> + '_ {
+pub(super) fn copies(state: &PartitionState) -> impl Iterator<Item = BrokerId> + '_ {
     let added = state.target_replicas().filter(|id| state.adding.contains(id));
     added.filter(|id| !state.isr.contains(id))
 }
@@ -164,6 +164,13 @@ impl Moves {
     /// The most important rule with a move in progress.
     pub(super) fn running_rule(&self) -> Option<BalancerRule> {
         self.started.values().map(|own| own.rule).min()
+    }
+
+    pub(super) fn started_by(&self, rule: BalancerRule) -> impl Iterator<Item = TopicIdPartition> {
+        self.started
+            .values()
+            .filter(move |own| own.rule == rule)
+            .map(|own| own.key)
     }
 
     /// Whether the partition has moved for space or balance within a day.

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use strom_config::BalancerConfig;
+use strom_config::{BalancerConfig, BalancerMode};
 use strom_proto::v1;
 use strom_replica_planner::{self as planner, Broker};
-use strom_types::{BrokerId, Mono, TopicIdPartition};
+use strom_types::{BrokerId, Mono, TopicIdPartition, quantity};
 
-use super::moves::{BalancerMove, BalancerRule};
+use super::moves::{BalancerMove, BalancerRule, Moves, copies};
 use super::round::Round;
 use super::survey::Survey;
 use crate::image::Image;
@@ -22,24 +22,70 @@ const STUCK_LISTED_MAX: usize = 500;
 
 const NO_LEADER: &str = "has no leader to copy from: all replicas in sync are down";
 const NO_BROKER: &str = "all brokers that accept replicas already have one";
-const NO_ROOM: &str = "no other broker has reported enough room below strom.balancer.disk.percent";
-const PINNED: &str = "its topic has strom.balancer.pinned=true";
+const NO_ROOM: &str = "no other broker has reported enough room on its disk";
+const TOO_FEW_IN_SYNC: &str = "too few of its other replicas are in sync";
 const DAMAGED: &str = "its leader has damaged records that no other replica can supply";
 
 /// A rebalance keeps its plan, so that it ends although sizes change all the time.
 struct RebalancePlan {
     /// The brokers that took replicas when the plan was made.
     brokers: Vec<i32>,
+    moves: Vec<BalancerMove>,
     remaining: Vec<BalancerMove>,
+    /// With larger disks, the plan would copy more replicas.
+    lacks_room: bool,
+}
+
+impl RebalancePlan {
+    fn new(round: &Round<'_>, survey: &mut Survey<'_>, mut brokers: Vec<Broker>) -> Self {
+        round.set_mobility(survey, BalancerRule::Rebalance);
+        let plan = |brokers: &[Broker]| {
+            round.moves_of(
+                planner::rebalance(brokers, &survey.partitions).moves,
+                BalancerRule::Rebalance,
+            )
+        };
+        let copied = |moves: &[BalancerMove]| moves.iter().flat_map(BalancerMove::new_replicas).count();
+        let moves = plan(&brokers);
+        for broker in &mut brokers {
+            broker.room = u64::MAX;
+        }
+        let usable = brokers.iter().filter(|broker| broker.takes_replicas);
+        RebalancePlan {
+            brokers: usable.map(|broker| broker.id).collect(),
+            lacks_room: copied(&moves) < copied(&plan(&brokers)),
+            remaining: moves.clone(),
+            moves,
+        }
+    }
+
+    /// Empty if the plan has reached its goal. `stuck` is the number of its moves that cannot complete.
+    fn failure(&self, image: &Image, stuck: usize) -> String {
+        let is_dropped = |planned: &&BalancerMove| {
+            image
+                .partition(planned.key)
+                .is_some_and(|state| match planned.new_replicas().next() {
+                    Some(_) => state.target_replicas().all(|id| planned.from.contains(&id)),
+                    None => state.replicas == planned.from,
+                })
+        };
+        match stuck + self.moves.iter().filter(is_dropped).count() {
+            0 if self.lacks_room => "some brokers have too little room for their share".to_owned(),
+            0 => String::new(),
+            count => format!("{} could not move", quantity(count, "partition")),
+        }
+    }
 }
 
 /// The work on one version of the requests.
 pub(super) struct MoveRequests {
-    pub(super) version: u64,
+    version: u64,
     since: Mono,
     is_planned: bool,
     stuck: BTreeMap<TopicIdPartition, &'static str>,
     rebalance: Option<RebalancePlan>,
+    /// The running reassignments of the rebalance. `None` before this controller's first step.
+    rebalancing: Option<BTreeSet<TopicIdPartition>>,
 }
 
 impl MoveRequests {
@@ -50,10 +96,33 @@ impl MoveRequests {
             is_planned: false,
             stuck: BTreeMap::new(),
             rebalance: None,
+            rebalancing: None,
         }
     }
 
-    pub(super) fn plan(&mut self, round: &Round<'_>) -> Vec<BalancerMove> {
+    /// Returns whether the requests have changed.
+    pub(super) fn follow(&mut self, image: &Image, moves: &Moves, now: Mono) -> bool {
+        // The previous controller may have begun any reassignment.
+        let mut own = self
+            .rebalancing
+            .take()
+            .unwrap_or_else(|| image.partitions().map(|(key, _)| key).collect());
+        own.extend(moves.started_by(BalancerRule::Rebalance));
+        own.retain(|key| {
+            image.moves.is_rebalancing
+                && !image.is_pinned(key.topic_id)
+                && image.partition(*key).is_some_and(|state| state.is_reassigning())
+        });
+        let has_changed = self.version != image.moves.version;
+        if has_changed {
+            *self = MoveRequests::new(image.moves.version, now);
+        }
+        self.rebalancing = Some(own);
+        has_changed
+    }
+
+    /// `automatic` are the moves of the balancer's rules.
+    pub(super) fn plan(&mut self, round: &Round<'_>, automatic: &[BalancerMove]) -> Vec<BalancerMove> {
         let Round { image, now, .. } = *round;
         let is_new = now.since(self.since) < BROKER_PATIENCE;
         let is_report_due = |id| {
@@ -71,6 +140,9 @@ impl MoveRequests {
             ..*round.config
         };
         let mut survey = Survey::of(image, round.reports);
+        for planned in automatic.iter().filter(|one| one.rule < BalancerRule::Drain) {
+            survey.keep_room_for(planned);
+        }
         let moves = self.drain(
             &Round {
                 config: &config,
@@ -85,26 +157,21 @@ impl MoveRequests {
         moves
     }
 
-    /// Replaces the replicas of drained brokers, and the lost targets of all requested moves.
+    /// Replaces the replicas of drained brokers, and the lost targets of all requested moves. As in a repair, pins hold nothing.
     fn drain(&mut self, round: &Round<'_>, survey: &mut Survey<'_>) -> Vec<BalancerMove> {
         let image = round.image;
         let mut drained = BTreeSet::new();
         self.stuck.clear();
         survey.prepare(|key, state, partition| {
-            let is_pinned = image.is_pinned(key.topic_id);
             if state.replicas.iter().any(|id| is_draining(image, *id)) {
                 drained.insert(key);
-            } else if is_pinned || !image.moves.is_rebalancing {
+            } else if self.rebalancing.as_ref().is_none_or(|own| !own.contains(&key)) {
                 return;
             }
-            // As in a repair, a pin does not hold a replica that is out of sync.
-            let is_held = |id: BrokerId| is_draining(image, id) && state.isr.contains(&id);
             if state.leader.is_none() {
                 self.stuck.insert(key, NO_LEADER);
             } else if round.reports.cannot_copy(key, state) {
                 self.stuck.insert(key, DAMAGED);
-            } else if is_pinned && state.target_replicas().any(is_held) {
-                self.stuck.insert(key, PINNED);
             } else {
                 let leaves = |id: &BrokerId| {
                     is_draining(image, *id) || (state.adding.contains(id) && round.is_lost(key, state, *id))
@@ -112,9 +179,17 @@ impl MoveRequests {
                 partition
                     .leaving
                     .extend(state.target_replicas().filter(leaves).map(BrokerId::get));
+                let is_copied = partition.leaving.is_empty() && copies(state).next().is_none();
+                if is_copied && state.target_replicas().any(|id| round.is_lost(key, state, id)) {
+                    self.stuck.insert(key, TOO_FEW_IN_SYNC);
+                }
             }
         });
-        let brokers = survey.brokers(round.config.disk_percent, |id| round.stalls.is_avoided(id));
+        let mut brokers = survey.brokers(round.config.disk_percent, |id| round.stalls.is_avoided(id));
+        for broker in &mut brokers {
+            broker.reserve = survey.free_bytes(BrokerId(broker.id)).saturating_sub(broker.room);
+            broker.room += broker.reserve;
+        }
         let mut plan = planner::drain(&brokers, &survey.partitions);
         for partition in round.withdraw_lost_targets(&mut plan, &survey.partitions) {
             let is_other =
@@ -139,19 +214,18 @@ impl MoveRequests {
         let mut brokers = survey.brokers(round.disk_goal(), |_| false);
         for broker in &mut brokers {
             broker.takes_replicas &= !round.stalls.is_avoided(BrokerId(broker.id));
+            // No rule moves these replicas back.
+            if round.config.mode == BalancerMode::Off {
+                broker.room = broker.room.max(survey.free_bytes(BrokerId(broker.id)) / 2);
+            }
         }
         let usable = brokers.iter().filter(|broker| broker.takes_replicas);
         let rooms: BTreeMap<i32, u64> = usable.map(|broker| (broker.id, broker.room)).collect();
         self.rebalance
             .take_if(|plan| !plan.brokers.iter().eq(rooms.keys()));
-        let plan = self.rebalance.get_or_insert_with(|| {
-            round.set_mobility(survey, BalancerRule::Rebalance);
-            let moves = planner::rebalance(&brokers, &survey.partitions).moves;
-            RebalancePlan {
-                brokers: rooms.keys().copied().collect(),
-                remaining: round.moves_of(moves, BalancerRule::Rebalance),
-            }
-        });
+        let plan = self
+            .rebalance
+            .get_or_insert_with(|| RebalancePlan::new(round, survey, brokers));
         plan.remaining.retain(|next| {
             let fits = |id: BrokerId| rooms.get(&id.get()).is_some_and(|room| next.bytes < *room);
             let is_open = image.partition(next.key).is_some_and(|state| {
@@ -172,15 +246,21 @@ impl MoveRequests {
         record
             .draining
             .retain(|id| is_draining(image, BrokerId(*id)) && has_replicas(BrokerId(*id)));
+        let running = || self.rebalancing.iter().flatten();
         if record.is_rebalancing
-            && self
-                .rebalance
-                .as_ref()
-                .is_some_and(|plan| plan.remaining.is_empty())
+            && let Some(plan) = &self.rebalance
+            && plan.remaining.is_empty()
+            && running().all(|key| self.stuck.contains_key(key))
         {
-            record.is_rebalancing = image
-                .partitions()
-                .any(|(key, state)| state.is_reassigning() && !self.stuck.contains_key(&key));
+            record.is_rebalancing = false;
+            record.rebalance_failure = plan.failure(image, running().count());
+        }
+        if record.is_rebalancing || record.draining.is_empty() {
+            record.is_stuck = false;
+        } else if self.is_planned {
+            record.is_stuck = image.partitions().all(|(key, state)| {
+                self.stuck.contains_key(&key) || !state.replicas.iter().any(|id| is_draining(image, *id))
+            });
         }
         record
     }

@@ -1,6 +1,6 @@
 //! What one plan is based on, and the questions that the rules ask about it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strom_config::BalancerConfig;
@@ -9,14 +9,14 @@ use strom_types::{BrokerId, Mono, TopicIdPartition, TopicPartition, quantity};
 
 use super::moves::{BalancerMove, BalancerRule, Moves};
 use super::obstacle::{Obstacle, Reason};
-use super::outages::Outages;
+use super::outages::{Outages, is_down};
 use super::reports::{REPORT_INTERVALS, Reports};
 use super::stalls::Stalls;
 use super::survey::Survey;
 use crate::features::LINKS_LEVEL;
 use crate::image::{Image, PartitionState};
 
-/// Only repairs fill a disk to its limit. Other moves stay this many points below it, so that they do not undo each other.
+/// Repairs and drains fill a disk to its limit. Other moves stay this many points below it, so that they do not undo each other.
 const DISK_MARGIN_PERCENT: u64 = 10;
 /// A broker that the others cannot reach is demoted within this time after its start.
 const LINK_TEST: Duration = Duration::from_secs(6);
@@ -145,8 +145,10 @@ impl Round<'_> {
             let (key, state) = self.partition(&planned.key)?;
             let mut to: Vec<BrokerId> = ids(planned.to);
             let is_reorder = to.iter().all(|id| planned.from.contains(&id.get()));
-            let evens_leaders = is_reorder && rule >= BalancerRule::Rebalance;
-            let elects_first = self.change_source(key, state, &mut to) || evens_leaders;
+            let elects_first = match rule >= BalancerRule::Rebalance {
+                true => is_reorder,
+                false => self.change_source(key, state, &mut to),
+            };
             Some(BalancerMove {
                 key,
                 rule,
@@ -161,10 +163,34 @@ impl Round<'_> {
         moves.into_iter().filter_map(convert).collect()
     }
 
+    /// Changes only the leader of partitions that have no planned move, although a replica has stalled.
+    pub(super) fn source_changes(&self, stuck: &[Partition], plan: &Plan) -> Vec<BalancerMove> {
+        let moved: BTreeSet<&TopicPartition> = plan.moves.iter().map(|one| &one.key).collect();
+        let unchanged = stuck
+            .iter()
+            .filter(|one| !moved.contains(&one.key))
+            .map(|one| Move {
+                key: one.key.clone(),
+                from: one.replicas.clone(),
+                to: one.replicas.clone(),
+                bytes: 0,
+            });
+        let mut changes = self.moves_of(unchanged.collect(), BalancerRule::Repair);
+        changes.retain(|one| one.elects_first);
+        changes
+    }
+
     /// The leader may be the reason why a copy has stalled. Puts another in-sync replica first, and returns whether it did.
     fn change_source(&self, key: TopicIdPartition, state: &PartitionState, to: &mut [BrokerId]) -> bool {
-        let has_stalled = state.adding.iter().any(|id| self.stalls.is_stalled(key, *id));
-        let is_source = |id: &BrokerId| has_stalled && state.isr.contains(id) && state.leader != Some(*id);
+        let is_source = |source: &BrokerId| {
+            let may_help = |id: &BrokerId| {
+                self.stalls.should_try(key, *id, *source, self.now)
+                    && !self.outages.is_in_crash_loop(*id, self.config, self.now)
+            };
+            state.isr.contains(source)
+                && !is_down(self.image, (*source, state.directory_of(*source)))
+                && state.replicas.iter().any(may_help)
+        };
         let Some(at) = to.iter().position(is_source) else {
             return false;
         };

@@ -97,7 +97,7 @@ fn repair(
         return Vec::new();
     }
     survey.prepare(|key, state, partition| {
-        if !only_urgent || state.is_below_min_isr() {
+        if (!only_urgent || state.is_below_min_isr()) && !round.reports.cannot_copy(key, state) {
             let lost = state
                 .target_replicas()
                 .filter(|id| round.is_lost(key, state, *id));
@@ -109,7 +109,8 @@ fn repair(
     let mut stuck = round.withdraw_lost_targets(&mut plan, &survey.partitions);
     stuck.retain(|partition| !partition.leaving.is_empty());
     obstacles.extend(describe_stuck(&stuck, &brokers, round.config.disk_percent));
-    let mut moves = round.moves_of(plan.moves, BalancerRule::Repair);
+    let mut moves = round.source_changes(&stuck, &plan);
+    moves.extend(round.moves_of(plan.moves, BalancerRule::Repair));
     let in_sync = |key| round.image.partition(key).map(|state| state.isr.len());
     moves.sort_by_cached_key(|one| (!one.is_urgent, in_sync(one.key), one.bytes));
     moves

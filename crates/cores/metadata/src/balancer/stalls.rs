@@ -23,6 +23,9 @@ struct LaggingReplica {
     bytes: u64,
     progress_at: Mono,
     is_stalled: bool,
+    /// The leaders since the last progress, and when the last one was added.
+    sources: Vec<BrokerId>,
+    source_since: Mono,
 }
 
 #[derive(Default)]
@@ -68,6 +71,8 @@ impl Stalls {
                     bytes: u64::MAX,
                     progress_at: now,
                     is_stalled: false,
+                    sources: Vec::new(),
+                    source_since: now,
                 });
                 let has_grown = match reports.replica_size(id, key) {
                     Some(bytes) => std::mem::replace(&mut replica.bytes, bytes) < bytes,
@@ -76,7 +81,14 @@ impl Stalls {
                 };
                 if has_grown && !is_crashing {
                     replica.progress_at = now;
+                    replica.sources.clear();
                     self.progress_at.insert(id, now);
+                }
+                if let Some(leader) = state.leader
+                    && !replica.sources.contains(&leader)
+                {
+                    replica.sources.push(leader);
+                    replica.source_since = now;
                 }
                 self.lagging.insert((key, id), replica);
             }
@@ -113,6 +125,21 @@ impl Stalls {
         self.lagging
             .get(&(key, id))
             .is_some_and(|replica| replica.is_stalled)
+    }
+
+    /// Whether a stalled replica should copy from `source` next. Each source gets one timeout, so leaders come to rest.
+    pub(super) fn should_try(
+        &self,
+        key: TopicIdPartition,
+        id: BrokerId,
+        source: BrokerId,
+        now: Mono,
+    ) -> bool {
+        self.lagging.get(&(key, id)).is_some_and(|replica| {
+            replica.is_stalled
+                && !replica.sources.contains(&source)
+                && now.since(replica.source_since) >= self.timeout
+        })
     }
 
     /// Whether the replica has begun to lag within the timeout.

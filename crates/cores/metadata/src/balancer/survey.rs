@@ -5,10 +5,14 @@ use std::collections::BTreeMap;
 use strom_replica_planner::{Broker, Mobility, Partition};
 use strom_types::{BrokerId, TopicIdPartition, TopicPartition};
 
+use super::moves::BalancerMove;
 use super::outages::Location;
 use super::reports::{Disk, Reports};
 use crate::image::{BrokerImage, Image, PartitionState};
 use crate::placement::unavailability;
+
+/// Requested moves leave this much free, or a fifth of a small disk: twice the default of `strom.disk.reserve.bytes`.
+const FREE_BYTES_MIN: u64 = 512 << 20;
 
 /// The cluster as it will be when all reassignments are complete.
 pub(super) struct Survey<'a> {
@@ -109,13 +113,33 @@ impl<'a> Survey<'a> {
                 && unavailability(self.image, broker).is_none()
                 && self.reports.stray_risk(self.image, broker).is_none(),
             is_last_resort: is_unstable(broker.id),
-            room: self.room(broker, percent).unwrap_or(0),
+            room: self.room(broker, |disk| disk.bytes_at(percent)).unwrap_or(0),
+            reserve: 0,
         };
         self.image.brokers().map(|broker| describe(broker)).collect()
     }
 
+    /// The bytes that fit on a broker, regardless of `strom.balancer.disk.percent`.
+    pub(super) fn free_bytes(&self, id: BrokerId) -> u64 {
+        let limit = |disk: &Disk| i128::from(disk.capacity - FREE_BYTES_MIN.min(disk.capacity / 5));
+        self.image
+            .broker(id)
+            .and_then(|broker| self.room(broker, limit))
+            .unwrap_or(0)
+    }
+
+    /// Keeps room for a move of another plan, in each directory that may get the replica.
+    pub(super) fn keep_room_for(&mut self, planned: &BalancerMove) {
+        let image = self.image;
+        for broker in planned.new_replicas().filter_map(|id| image.broker(id)) {
+            for at in broker.directories.iter().map(|dir| (broker.id, dir.index)) {
+                self.contents.entry(at).or_default().incoming += i128::from(planned.bytes);
+            }
+        }
+    }
+
     /// A new replica may be placed in any of the broker's usable directories, so the fullest one counts.
-    fn room(&self, broker: &BrokerImage, percent: u64) -> Option<u64> {
+    fn room(&self, broker: &BrokerImage, limit: impl Fn(&Disk) -> i128) -> Option<u64> {
         let usable = broker.directories.iter();
         let usable = usable.filter(|dir| dir.online && !dir.cordoned && !dir.full);
         let rooms = usable.map(|dir| {
@@ -124,7 +148,7 @@ impl<'a> Survey<'a> {
                 .contents
                 .get(&(broker.id, dir.index))
                 .map_or(0, |all| all.incoming);
-            u64::try_from(disk.bytes_at(percent) - i128::from(disk.used) - incoming).ok()
+            u64::try_from(limit(disk) - i128::from(disk.used) - incoming).ok()
         });
         rooms.min()?
     }

@@ -23,9 +23,13 @@ pub(super) fn alter(
     let mut record = builder.image.moves().clone();
     let mut brokers: BTreeSet<i32> = request.brokers.iter().copied().collect();
     record.version += 1;
+    record.is_stuck = false;
     if request.cancel {
         record.draining.retain(|id| !brokers.contains(id));
-        record.is_rebalancing &= !request.rebalance;
+        if request.rebalance && record.is_rebalancing {
+            record.is_rebalancing = false;
+            "it was cancelled".clone_into(&mut record.rebalance_failure);
+        }
         return store(builder, record);
     }
     for id in brokers.iter().copied().map(BrokerId) {
@@ -40,8 +44,12 @@ pub(super) fn alter(
         return Err(refuse(ErrorCode::InvalidRequest, message));
     }
     record.draining = brokers.into_iter().collect();
-    record.is_rebalancing |= request.rebalance;
-    if request.throttle > 0 {
+    if request.rebalance {
+        record.is_rebalancing = true;
+        record.rebalance_failure.clear();
+    }
+    // A new request does not inherit the throttle of a stuck one.
+    if request.throttle > 0 || builder.image.moves.is_stuck {
         record.throttle = request.throttle;
     }
     store(builder, record)

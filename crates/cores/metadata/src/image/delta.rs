@@ -149,7 +149,7 @@ impl Delta {
         touched
             .configs
             .retain(|resource| config_differs(old, new, resource));
-        let pace = |image: &Image| (image.moves.throttle, image.moves.is_paced);
+        let pace = |image: &Image| (image.moves.throttle, image.moves.is_paced, image.moves.is_stuck);
         if old.safeguards.settings != new.safeguards.settings || pace(old) != pace(new) {
             touched.configs.push(ConfigResource::BrokerDefault);
             sort_unique(&mut touched.configs);

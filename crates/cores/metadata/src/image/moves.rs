@@ -17,7 +17,7 @@ impl Image {
 
     /// Bytes per second for the reassignments of a broker with this configuration. `None` = unlimited.
     pub fn reassignment_rate(&self, config: &BalancerConfig) -> Option<u64> {
-        let requested = Some(self.moves.throttle).filter(|rate| *rate > 0);
+        let requested = Some(self.moves.throttle).filter(|rate| *rate > 0 && !self.moves.is_stuck);
         let default = self.moves.is_paced.then_some(BalancerConfig::DEFAULT_RATE);
         requested.or(config.rate).or(default)
     }

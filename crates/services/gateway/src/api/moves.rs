@@ -79,10 +79,12 @@ fn response(status: v1::DescribeBalancerReply) -> DescribeMovesResponse {
         first_stuck: drain.first_stuck.into_iter().map(stuck).collect(),
     });
     let requests = status.requests.unwrap_or_default();
+    let throttle = if requests.is_stuck { 0 } else { requests.throttle };
     DescribeMovesResponse {
         draining: requests.draining,
         is_rebalancing: requests.is_rebalancing,
-        bytes_per_second: i64::try_from(requests.throttle).unwrap_or(i64::MAX),
+        rebalance_failure: ByteStr::from(requests.rebalance_failure),
+        bytes_per_second: i64::try_from(throttle).unwrap_or(i64::MAX),
         is_planned: status.planned_version == requests.version,
         moves_left: signed(status.moves_running.saturating_add(status.moves_waiting)),
         drains: drains.collect(),

@@ -1,9 +1,10 @@
 //! Asks the controller for drains and rebalances, if the cluster supports that.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strom_kafka_client::admin::cluster::{alter_moves, describe_moves, has_controller_moves};
-use strom_kafka_client::{Client, KafkaError};
+use strom_kafka_client::admin::reassignments::Reassignment;
+use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_kafka_codec::messages::{AlterMovesRequest, DescribeMovesResponse};
 
 /// Returns whether the controller carries out the moves.
@@ -55,4 +56,35 @@ pub async fn cancel_requests(client: &Client, brokers: Option<&BTreeSet<i32>>) -
         return Ok(());
     }
     alter_moves(client, &request).await
+}
+
+/// A broker whose drain would move one of these partitions again if its move were cancelled.
+pub fn draining_broker(
+    requests: &DescribeMovesResponse,
+    moving: &BTreeMap<TopicPartition, Reassignment>,
+) -> Option<i32> {
+    let mut leaving = moving.values().flat_map(|one| &one.removing);
+    leaving.find(|id| requests.draining.contains(id)).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_move_away_from_a_drained_broker_belongs_to_its_drain() {
+        let one = Reassignment {
+            target: vec![1],
+            adding: vec![1],
+            removing: vec![3],
+        };
+        let moving = BTreeMap::from([(TopicPartition::new("t", 0), one)]);
+        for (id, expected) in [(2, None), (3, Some(3))] {
+            let requests = DescribeMovesResponse {
+                draining: vec![id],
+                ..Default::default()
+            };
+            assert_eq!(draining_broker(&requests, &moving), expected);
+        }
+    }
 }

@@ -94,6 +94,7 @@ pub async fn survey(client: &Client, leaving: &BTreeSet<i32>) -> Result<Survey, 
         takes_replicas: takes_replicas(&broker.broker_id) && !leaving.contains(&broker.broker_id),
         is_last_resort: false,
         room: u64::MAX,
+        reserve: 0,
     });
     Ok(Survey {
         brokers: brokers.collect(),

@@ -197,3 +197,15 @@ fn a_move_is_cancelled_while_the_leader_cannot_be_copied() {
     cluster.run(60);
     assert_eq!((cluster.replicas_on(0), cluster.replicas_on(1)), (1, 1));
 }
+
+#[test]
+fn leaders_that_are_uneven_only_by_topic_are_spread_once() {
+    let mut cluster = Cluster::new("full", "  ");
+    cluster.create("a", 12, |_| (vec![0, 1], GIB));
+    cluster.create("b", 12, |_| (vec![1, 0], GIB));
+    for _ in 0..2 {
+        cluster.run(20);
+        assert_eq!(cluster.started.len(), 12);
+        cluster.skip_a_day();
+    }
+}

@@ -2,6 +2,7 @@
 
 use strom_config::ConfigMap;
 use strom_proto::v1;
+use strom_types::TopicIdPartition;
 
 use super::cluster::{Cluster, GIB, RATE};
 use crate::balancer::balancer_config;
@@ -50,26 +51,105 @@ fn requests_survive_a_failover_in_safe_mode_and_leave_no_throttle() {
 }
 
 #[test]
-fn a_drain_respects_pins_and_waits_for_room() {
+fn a_drain_moves_pinned_topics_and_has_no_throttle_while_it_waits_for_room() {
     let mut cluster = with_an_empty_broker("off");
     let pinned = cluster
         .world
         .create("pinned", &[&[0]], &[("strom.balancer.pinned", "true")]);
-    cluster
-        .sizes
-        .insert(strom_types::TopicIdPartition::new(pinned, 0), GIB);
-    cluster.other_bytes.insert(3, 800 * GIB);
+    cluster.sizes.insert(TopicIdPartition::new(pinned, 0), GIB);
+    cluster.other_bytes.insert(3, 999 * GIB);
     request(&mut cluster, &[0], false);
+    cluster.run(4);
+    assert_eq!(cluster.balancer.status().drains[0].stuck, 40);
+    assert_eq!(rate(&cluster), None);
+    cluster.other_bytes.insert(3, 850 * GIB);
     cluster.run(2);
-    assert_eq!(cluster.balancer.status().drains[0].stuck, 41);
-    cluster.other_bytes.clear();
+    assert_eq!(rate(&cluster), Some(1000));
     cluster.run(30);
-    assert_eq!(cluster.replicas_on(0), 1);
-    assert!(
-        cluster.balancer.status().drains[0].first_stuck[0]
-            .reason
-            .contains("pinned")
-    );
+    assert_eq!(cluster.replicas_on(0), 0);
+}
+
+#[test]
+fn a_drain_prefers_disks_below_the_limit() {
+    let mut cluster = Cluster::new("off", "   ");
+    cluster.world = cluster.world.at_level(MOVES_LEVEL);
+    cluster.create("t", 4, |_| (vec![0], GIB));
+    cluster.other_bytes.insert(1, 850 * GIB);
+    request(&mut cluster, &[0], false);
+    cluster.run(10);
+    assert_eq!(cluster.replicas_on(2), 4);
+}
+
+#[test]
+fn a_drain_waits_neither_for_slow_repairs_nor_for_damaged_partitions() {
+    for is_damaged in [false, true] {
+        let mut cluster = Cluster::new("repair", "     ");
+        cluster.world = cluster.world.at_level(MOVES_LEVEL);
+        cluster.create("lost", 20, |_| (vec![0, 1, 2], GIB));
+        cluster.create("drained", 1, |_| (vec![3], 0));
+        cluster.rate = 1;
+        if is_damaged {
+            cluster.tamper = |report, _| {
+                for replica in &mut report.directories[0].replicas {
+                    replica.is_damaged = replica.bytes > 0;
+                }
+                true
+            };
+        }
+        cluster.set_up(2, false);
+        cluster.run(17);
+        request(&mut cluster, &[3], false);
+        cluster.run(3);
+        assert!(cluster.started.iter().any(|one| one.from.len() == 1));
+        assert_eq!(cluster.balancer.status().moves_waiting == 0, is_damaged);
+    }
+}
+
+#[test]
+fn a_rebalance_records_why_it_is_incomplete() {
+    for (mode, cancel, failure) in [
+        ("off", false, ""),
+        ("off", true, "it was cancelled"),
+        (
+            "repair",
+            false,
+            "some brokers have too little room for their share",
+        ),
+    ] {
+        let mut cluster = with_an_empty_broker(mode);
+        cluster.other_bytes.insert(3, 850 * GIB);
+        request(&mut cluster, &[], false);
+        request(&mut cluster, &[], cancel);
+        cluster.run(30);
+        assert_eq!(cluster.world.image.moves().rebalance_failure, failure);
+        assert_eq!(cluster.replicas_on(3) == 30, failure.is_empty());
+    }
+}
+
+#[test]
+fn a_rebalance_does_not_wait_for_a_manual_reassignment() {
+    let mut cluster = with_an_empty_broker("off");
+    let pinned = cluster
+        .world
+        .create("pinned", &[&[0]], &[("strom.balancer.pinned", "true")]);
+    let key = TopicIdPartition::new(pinned, 0);
+    cluster.sizes.insert(key, 0);
+    cluster.reassign(key, &[3]);
+    cluster.set_up(3, false);
+    request(&mut cluster, &[], false);
+    cluster.run(10);
+    assert!(!cluster.world.image.has_move_requests() && cluster.replicas_on(3) == 1);
+}
+
+#[test]
+fn a_move_that_cannot_complete_is_stuck() {
+    let mut cluster = Cluster::new("off", "   ");
+    cluster.world = cluster.world.at_level(MOVES_LEVEL);
+    cluster.create("t", 1, |_| (vec![0, 1], GIB));
+    cluster.set_up(1, false);
+    request(&mut cluster, &[0], false);
+    cluster.run(5);
+    assert_eq!(cluster.balancer.status().drains[0].stuck, 1);
 }
 
 #[test]

@@ -82,3 +82,17 @@ fn a_partition_without_a_report_counts_like_the_others_of_its_topic() {
     cluster.run(20);
     assert!(cluster.started.is_empty() && cluster.reasons().contains(&"no_room"));
 }
+
+#[test]
+fn a_stalled_replica_without_another_broker_tries_each_source_once() {
+    for is_curable in [true, false] {
+        let mut cluster = with_an_outage("repair", "   ", GIB);
+        cluster.can_copy = |_, _| false;
+        if is_curable {
+            cluster.can_copy = |_, leader| leader != 0;
+        }
+        cluster.set_up(2, true);
+        cluster.run(90);
+        assert_eq!((cluster.is_whole(), cluster.started.len()), (is_curable, 1));
+    }
+}

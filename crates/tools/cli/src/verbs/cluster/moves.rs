@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use strom_operations::reassign::{DrainState, cancel_requests, move_requests};
+use strom_operations::reassign::{DrainState, cancel_requests, draining_broker, move_requests};
 use strom_types::ErrorCode;
 
 use crate::args::{Confirmation, ConnectionArgs};
@@ -185,6 +185,14 @@ async fn cancel(
         args.broker.is_none_or(|id| one.removing.contains(&id))
             && args.topic.as_deref().is_none_or(|topic| *topic == *key.topic)
     });
+    if args.topic.is_some()
+        && let Some(id) = draining_broker(&move_requests(client).await?, &moving)
+    {
+        return Err(Error::failed(
+            format!("the drain of broker {id} would start these moves again"),
+            format!("cancel the drain: `strom cluster moves cancel --broker {id}`"),
+        ));
+    }
     let keys: Vec<_> = moving.into_keys().collect();
     if !keys.is_empty() {
         let mut refused = client.cancel_reassignments(&keys).await?;

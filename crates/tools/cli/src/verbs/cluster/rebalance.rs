@@ -154,18 +154,14 @@ pub(super) async fn run(
     let none_leaving = BTreeSet::new();
     let mut found = survey(&client, &none_leaving).await?;
     found.apply_pins(&client).await?;
+    let preview = rebalance(&found.brokers, &found.partitions);
     if args.dry_run {
-        let plan = rebalance(&found.brokers, &found.partitions);
-        return output.show(&Balance::new(&found, &plan));
+        return output.show(&Balance::new(&found, &preview));
     }
-    confirm_moves(
-        &rebalance(&found.brokers, &found.partitions),
-        args.confirmation.yes,
-        output,
-    )?;
+    confirm_moves(&preview, args.confirmation.yes, output)?;
     let rate = args.throttle.map(|rate| rate.0);
     if request_rebalance(&client, rate).await? {
-        return follow_controller(&client, &found, output).await;
+        return follow_controller(&client, &found, &preview, output).await;
     }
     let mut rounds = Rounds::begin(&client, rate).await?;
     if !found.under_way.is_empty() {
@@ -188,17 +184,23 @@ pub(super) async fn run(
     report_failures(moved.len(), failures, output)
 }
 
-/// Waits for the end of the controller's rebalance, and shows what has changed.
-async fn follow_controller(client: &Client, before: &Survey, output: &mut Output) -> Result<(), Error> {
+/// Waits for the end of the controller's rebalance, and shows what has changed. Fails if it is incomplete.
+async fn follow_controller(
+    client: &Client,
+    before: &Survey,
+    preview: &Plan,
+    output: &mut Output,
+) -> Result<(), Error> {
     let mut wait = MoveWait::new(true)?;
-    let mut is_running = true;
-    while is_running {
+    let failure = loop {
         let described = describe_moves(client).await?;
-        is_running = described.is_rebalancing;
         wait.show(usize::try_from(described.moves_left).unwrap_or(0), 0, output);
         // The last pause lets the gateways learn of the last move.
         wait.pause().await?;
-    }
+        if !described.is_rebalancing {
+            break described.rebalance_failure;
+        }
+    };
     drop(wait);
     let after = survey(client, &BTreeSet::new()).await?.partitions;
     let mut after: BTreeMap<_, _> = after.into_iter().map(|one| (one.key, one.replicas)).collect();
@@ -218,7 +220,22 @@ async fn follow_controller(client: &Client, before: &Survey, output: &mut Output
     };
     let moved: Vec<_> = done.moves.iter().map(|one| one.key.clone()).collect();
     prefer_leaders(client, &moved).await?;
-    output.show(&Balance::new(before, &done))
+    output.show(&Balance::new(before, &done))?;
+    let cause = match failure.as_str() {
+        "" if has_copies(preview) && !has_copies(&done) => "the controller could not copy any replica",
+        "" => return Ok(()),
+        cause => cause,
+    };
+    Err(Error::failed(
+        format!("the rebalance is incomplete: {cause}"),
+        "check `strom cluster health` and `strom cluster moves list`, then run this command again",
+    ))
+}
+
+fn has_copies(plan: &Plan) -> bool {
+    plan.moves
+        .iter()
+        .any(|one| one.to.iter().any(|id| !one.from.contains(id)))
 }
 
 async fn follow(rounds: &mut Rounds, client: &Client, output: &mut Output) -> Result<(), Error> {
