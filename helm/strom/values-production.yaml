@@ -8,6 +8,8 @@ config:
 # Without zone labels on the nodes, the pods start but have no racks.
 zones:
   enabled: true
+  # Enable it if the nodes are in several zones. Otherwise, replaceLost waits while another zone has a node for the pod.
+  enforced: false
 
 controller:
   podAntiAffinity: hard

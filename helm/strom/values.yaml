@@ -30,6 +30,8 @@ config:
 # and gateways need their zone as a pod label, which Kubernetes 1.35 and later copy from the node.
 zones:
   enabled: false
+  # Brokers and controllers start only in a zone with the fewest of them. Their nodes need zone labels.
+  enforced: false
 
 # Serves a schema registry with Confluent's REST API on port 8081 of every gateway (docs/using/schema-registry.md). It has the same
 # certificate, logins and ACLs as port 9092. A change restarts the gateways, and brokers with a gateway.

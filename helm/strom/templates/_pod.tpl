@@ -113,7 +113,11 @@ topologySpreadConstraints:
 {{- else }}
   - topologyKey: topology.kubernetes.io/zone
     maxSkew: 1
+    {{- if and (.root.Values.zones).enforced (has .tier (list "broker" "controller")) }}
+    whenUnsatisfiable: DoNotSchedule
+    {{- else }}
     whenUnsatisfiable: ScheduleAnyway
+    {{- end }}
     {{- if and (eq .tier "gateway") (include "strom.zones" .root) }}
     # Do not count the pods that a rolling update replaces, or it could leave a zone without a gateway.
     matchLabelKeys: [pod-template-hash]

@@ -28,6 +28,8 @@ pub(super) struct StoragePod {
     pub(super) node: Option<VolumeNode>,
     /// If the volume is lost, the nodes in its zone that accept the pod.
     pub(super) nodes_in_zone: Vec<String>,
+    /// The other nodes that accept it.
+    pub(super) nodes_elsewhere: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use super::replacement::Replicas;
 use super::storage_pod::{StoragePod, VolumeNode, is_unscheduled, only_node, text};
 use super::voters::Voters;
 use super::zone::{ZONE_LABEL, accepts, zone_of};
-use crate::kubernetes::{CoreKind, KubernetesClient, KubernetesError};
+use crate::kubernetes::{CoreKind, KubernetesClient, KubernetesError, Object};
 
 /// The chart mounts the claim here. A broker may have further log directories on other volumes.
 const MOUNT_PATH: &str = "/var/lib/strom";
@@ -43,6 +43,7 @@ pub(super) async fn storage_pod(
         claim: kubernetes.get(CoreKind::Claim, &format!("data-{name}")).await?,
         node: None,
         nodes_in_zone: Vec::new(),
+        nodes_elsewhere: Vec::new(),
     };
     if found.unscheduled_pod.is_some()
         && let Some(claim) = found.bound_claim()
@@ -59,9 +60,14 @@ pub(super) async fn storage_pod(
         && let Some(pod) = &found.unscheduled_pod
         && let Some(zone) = zone_of(&found)
     {
-        let nodes = kubernetes.nodes_with(&format!("{ZONE_LABEL}={zone}")).await?;
-        let usable = nodes.iter().filter(|node| accepts(node, pod));
-        found.nodes_in_zone = usable.map(|node| node.name().to_owned()).collect();
+        let inside = kubernetes.nodes_with(&format!("{ZONE_LABEL}={zone}")).await?;
+        let outside = kubernetes.nodes_with(&format!("{ZONE_LABEL}!={zone}")).await?;
+        let usable = |nodes: &[Object]| -> Vec<String> {
+            let accepting = nodes.iter().filter(|node| accepts(node, pod));
+            accepting.map(|node| node.name().to_owned()).collect()
+        };
+        found.nodes_in_zone = usable(&inside);
+        found.nodes_elsewhere = usable(&outside);
     }
     Ok(found)
 }

@@ -275,3 +275,20 @@ fn a_controller_gets_a_volume_only_while_the_others_are_a_majority_with_a_leader
         assert!(steps.ends_with(expected), "{steps}");
     }
 }
+
+#[test]
+fn a_claim_stays_while_its_pod_could_leave_the_zone() {
+    let mut case = Case::new();
+    case.set_zone();
+    case.pods[2].nodes_in_zone.push("near".to_owned());
+    case.pods[2].nodes_elsewhere.push("far".to_owned());
+    for (action, expected) in [
+        ("ScheduleAnyway", "outside zone c"),
+        ("DoNotSchedule", "delete claim-2"),
+    ] {
+        case.pods[2].unscheduled_pod.as_mut().unwrap().spec = serde_json::json!({"topologySpreadConstraints": [
+            {"topologyKey": "topology.kubernetes.io/zone", "maxSkew": 1, "whenUnsatisfiable": action},
+        ]});
+        assert!(case.steps_without_delay().contains(expected), "{action}");
+    }
+}
