@@ -11,6 +11,7 @@ const WITH_COPIES: &str = "\
 At its next start, this controller replaces the quorum. It takes the newest metadata of any controller, broker or backup.
 Changes that no survivor has seen are lost. Confirm this on only one controller.
 It waits 30 seconds for missing brokers, and longer if a partition has no other replica that was in sync.
+Records that only those brokers have are then lost, even if they return.
 To see first what may be lost, do not confirm. Start the controller, and run: strom cluster recover";
 const AFTER_WITH_COPIES: &str = "\
 Start all surviving brokers, too. The controller logs what it waits for.

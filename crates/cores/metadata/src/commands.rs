@@ -286,7 +286,8 @@ fn broken(error: &ImageError) -> CommandError {
 /// Evaluates a command against an image. A rejected command has no records.
 pub fn evaluate(command: Command, image: &Image, context: &Context<'_>) -> Outcome {
     let mut builder = MetadataBatchBuilder::on(image);
-    let reply = dispatch(command, &mut builder, context);
+    let reply =
+        safe_mode::check_lasting(image, &command).and_then(|()| dispatch(command, &mut builder, context));
     match reply.and_then(|reply| restored_partitions::end_finished_restores(&mut builder).map(|()| reply)) {
         Ok(reply) => {
             let (records, after, unclean) = builder.into_parts();

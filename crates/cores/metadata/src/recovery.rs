@@ -30,14 +30,19 @@ pub use timeline::continue_alone;
 
 #[derive(Debug, Error)]
 pub enum RecoveryError {
-    #[error("no broker answers. Start the brokers, because they have copies of the metadata")]
+    #[error(
+        "no broker answers. They have copies of the metadata, so start them. The controllers need their strom.cluster.id"
+    )]
     NoBrokers,
     #[error(
-        "these brokers do not answer: {ids}. Start them, because they may have the newest records. If their disks are lost, \
-         run: strom cluster recover --lost {ids}",
-        ids = list(.0)
+        "these brokers do not answer: {}. Start them, because they may have the newest records. If their disks are lost, \
+         run: strom cluster recover --lost {}",
+        list(.unnamed), list(.silent)
     )]
-    SilentBrokers(Vec<BrokerId>),
+    SilentBrokers {
+        unnamed: Vec<BrokerId>,
+        silent: Vec<BrokerId>,
+    },
     #[error(
         "brokers {} have followed other controllers than brokers {}, so their logs cannot be compared. Stop the group whose \
          changes you give up, and name it with --lost. Start it again only with empty disks",
@@ -45,8 +50,8 @@ pub enum RecoveryError {
     )]
     Diverged(Vec<BrokerId>, Vec<BrokerId>),
     #[error(
-        "no node has metadata of feature level {SAFE_MODE_LEVEL}. Below that level, stop a surviving controller, and run: \
-         strom controller recover"
+        "no node has metadata of feature level {SAFE_MODE_LEVEL}. If most controllers have lost their disks, stop a \
+         surviving one, and run: strom controller recover"
     )]
     BelowLevel,
     #[error("the surviving metadata is invalid: {0}")]
@@ -103,7 +108,7 @@ pub fn plan(
     let elections = Elections {
         newest,
         logs: &logs,
-        has_lost_brokers: !lost_brokers.is_empty(),
+        lost_brokers: lost_brokers.len(),
         accepts_loss: options.accepts_loss,
     };
     let risks = elections.run(&mut builder)?;
@@ -118,7 +123,8 @@ pub fn plan(
         lost_brokers,
         risks,
         recreated_topics,
-        lacks_metadata: survey.brokers.values().any(|broker| broker.is_ahead_of(newest)),
+        lacks_metadata: lacks_metadata(newest)
+            || survey.brokers.values().any(|broker| broker.is_ahead_of(newest)),
         backup_error: survey.backup_error.clone(),
     };
     Ok((plan, FirstSnapshot { image, generation }))
@@ -133,6 +139,11 @@ pub fn is_confirmed(plan: &v1::RecoveryPlan, confirmed: &v1::RecoveryPlan) -> bo
             .collect()
     }
     risks(plan).is_subset(&risks(confirmed))
+        && plan.index >= confirmed.index
+        && plan
+            .lost_brokers
+            .iter()
+            .all(|id| confirmed.lost_brokers.contains(id))
         && (confirmed.lacks_metadata || !plan.lacks_metadata)
         && (plan.backup_error.is_empty() || !confirmed.backup_error.is_empty())
 }
@@ -144,12 +155,24 @@ fn check(survey: &Survey, newest: &Image, options: &RecoveryOptions) -> Result<(
     if newest.feature_level() < SAFE_MODE_LEVEL {
         return Err(RecoveryError::BelowLevel);
     }
-    let awaited = |id: &BrokerId| !survey.brokers.contains_key(id) && !options.lost_brokers.contains(id);
-    let silent = Vec::from_iter(newest.brokers().map(|broker| broker.id).filter(awaited));
-    match silent.is_empty() {
+    let registered = newest.brokers().map(|broker| broker.id);
+    let silent = Vec::from_iter(registered.filter(|id| !survey.brokers.contains_key(id)));
+    let unnamed = Vec::from_iter(
+        silent
+            .iter()
+            .copied()
+            .filter(|id| !options.lost_brokers.contains(id)),
+    );
+    match unnamed.is_empty() {
         true => Ok(()),
-        false => Err(RecoveryError::SilentBrokers(silent)),
+        false => Err(RecoveryError::SilentBrokers { unnamed, silent }),
     }
+}
+
+/// Whether safe mode has begun because a broker or a manifest has seen entries that the image lacks.
+pub fn lacks_metadata(image: &Image) -> bool {
+    let cause = image.safeguards.safe_mode.map(|safe_mode| safe_mode.cause());
+    matches!(cause, Some(Cause::LostMetadata | Cause::NewerManifest))
 }
 
 /// Fences the brokers whose processes have ended. The elections judge all surveyed disks, so later registrations must not

@@ -30,7 +30,7 @@ use crate::stored_metadata::StoredMetadata;
 use crate::tasks::access_during_recovery;
 
 const PROMISE_WRITE_MAX: Duration = Duration::from_secs(5);
-const BACKUP_READ_MAX: Duration = Duration::from_secs(60);
+const BACKUP_READ_MAX: Duration = Duration::from_secs(20);
 
 /// Cheap to clone, and does not keep the broker alive. Calls fail with UNAVAILABLE unless the log directories are open, and
 /// with FAILED_PRECONDITION if they belong to another cluster.

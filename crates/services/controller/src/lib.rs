@@ -28,6 +28,8 @@ pub use leadership::{Leadership, RoleChange, unconfirmed};
 pub use members::Admission;
 pub use quorum_change::{QuorumChange, QuorumRequest, QuorumStep, QuorumView};
 pub use quorum_check::{QuorumCheckTimes, QuorumLiveness};
-pub use recovery::{ControllerRecovery, StoppedRecoveryError, SurvivingController, controller_survey, new_quorum};
+pub use recovery::{
+    ControllerRecovery, StoppedRecoveryError, SurvivingController, controller_survey, new_quorum,
+};
 pub use state_machine::{LogLimits, MetadataLog, MetadataStateMachine, Updates, UpdatesSince};
 pub use strom_raft_node::read_marker;

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_locks::Mutex;
-use strom_metadata::recovery::{FirstSnapshot, summary};
+use strom_metadata::recovery::{FirstSnapshot, lacks_metadata, summary};
 use strom_metadata::{Image, SAFE_MODE_LEVEL};
 use strom_proto::convert::service_error;
 use strom_proto::status::to_status;
 use strom_proto::v1;
-use strom_proto::v1::safe_mode::Cause;
 use strom_raft_node::{NewQuorum, NodeStopped, QuorumDescription, RaftHandle};
 use strom_types::{ErrorCode, NodeId};
+use tokio::time::timeout;
 use tonic::Status;
 use tracing::warn;
 
@@ -42,7 +42,6 @@ pub fn new_quorum(first: &FirstSnapshot) -> NewQuorum {
 
 /// What a controller answers in a survey, without the addresses.
 pub fn controller_survey(quorum: &QuorumDescription, image: &Image, timeline: u64) -> v1::ControllerSurvey {
-    let cause = image.safeguards().safe_mode.map(|safe_mode| safe_mode.cause());
     let storage = quorum.storage.map(|storage| storage.as_bytes().to_vec());
     v1::ControllerSurvey {
         node_id: quorum.id.node().map_or(-1, NodeId::get),
@@ -50,7 +49,7 @@ pub fn controller_survey(quorum: &QuorumDescription, image: &Image, timeline: u6
         metadata: Some(summary(image)),
         timeline,
         is_active: quorum.status.ready_to_lead,
-        lacks_metadata: matches!(cause, Some(Cause::LostMetadata | Cause::NewerManifest)),
+        lacks_metadata: lacks_metadata(image),
         ..Default::default()
     }
 }
@@ -152,9 +151,9 @@ impl ControllerRecovery {
         }
     }
 
-    /// Another node has seen or promised this timeline. That proves nothing about a follower, which may only lag.
+    /// Another node has seen or promised this timeline. A new member without metadata may already belong to it.
     pub fn observe(&self, timeline: u64) {
-        if self.0.raft.status().borrow().ready_to_lead && timeline > self.timeline() {
+        if timeline > self.timeline() && !self.image().cluster_id().is_empty() {
             // If this fails, the next call repeats it.
             let _ = self.promise(timeline, None);
         }
@@ -185,6 +184,9 @@ impl ControllerRecovery {
     }
 
     pub async fn survey(&self) -> Result<v1::ControllerSurvey, Status> {
+        let knows_leader = self.0.raft.status().borrow().leader.is_some();
+        let is_active =
+            knows_leader && matches!(timeout(SILENCE_MIN, self.0.raft.read_index()).await, Ok(Ok(_)));
         let (quorum, image) = (self.0.raft.describe().await.map_err(stopping)?, self.image());
         let mut known = Vec::from_iter(
             self.other_controllers(&image)
@@ -194,16 +196,18 @@ impl ControllerRecovery {
         Ok(v1::ControllerSurvey {
             endpoint: self.0.config.endpoint.clone(),
             known_endpoints: known,
+            is_active,
             ..controller_survey(&quorum, &image, self.timeline())
         })
     }
 
-    /// If this controller leads, the addresses of those that do not follow it. They may belong to a later quorum.
+    /// The addresses of silent controllers, which may belong to a later quorum. A follower leaves them to its leader.
     pub async fn silent_controllers(&self) -> BTreeSet<String> {
         let (quorum, image) = (self.0.raft.describe().await.ok(), self.image());
-        let Some(quorum) =
-            quorum.filter(|it| it.status.ready_to_lead && image.feature_level() >= SAFE_MODE_LEVEL)
-        else {
+        let Some(quorum) = quorum.filter(|it| {
+            it.status.leader.is_none_or(|leader| leader == self.node())
+                && image.feature_level() >= SAFE_MODE_LEVEL
+        }) else {
             return BTreeSet::new();
         };
         let follows = |node: NodeId| {

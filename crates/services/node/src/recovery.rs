@@ -28,7 +28,7 @@ type Answer<T> = Result<Response<T>, Status>;
 #[derive(Clone)]
 pub(crate) struct RecoveryService {
     controller: Option<ControllerRecovery>,
-    broker: BrokerRecovery,
+    broker: Option<BrokerRecovery>,
     tls: Option<InternalTls>,
     /// Held while this process coordinates.
     coordinating: Arc<Mutex<()>>,
@@ -37,7 +37,7 @@ pub(crate) struct RecoveryService {
 impl RecoveryService {
     pub(crate) fn new(
         controller: Option<ControllerRecovery>,
-        broker: BrokerRecovery,
+        broker: Option<BrokerRecovery>,
         tls: Option<InternalTls>,
     ) -> Self {
         RecoveryService {
@@ -72,23 +72,19 @@ impl RecoveryService {
     }
 }
 
-/// `None` if the process has no broker, or that has not opened its directories yet.
-fn if_open<T>(outcome: Result<T, Status>) -> Result<Option<T>, Status> {
-    match outcome {
-        Err(status) if status.code() == Code::Unavailable => Ok(None),
-        outcome => outcome.map(Some),
-    }
-}
-
 #[tonic::async_trait]
 impl Recovery for RecoveryService {
     async fn recover(&self, request: Request<v1::RecoverRequest>) -> Answer<v1::RecoverReply> {
         let coordinator = self.coordinator();
         let coordinator =
             coordinator.ok_or_else(|| Status::failed_precondition("this node is not a controller"))?;
-        // The nodes stop serving in between, so the recovery must not end with its caller.
-        let outcome = tokio::spawn(async move { coordinator.recover(request.get_ref()).await }).await;
-        let outcome = outcome.map_err(|error| Status::internal(error.to_string()))?;
+        let is_confirmed = request.get_ref().confirmed.is_some();
+        let recovery = Box::pin(async move { coordinator.recover(request.get_ref()).await });
+        let outcome = match is_confirmed {
+            // The nodes stop serving in between, so the recovery must not end with its caller.
+            true => strom_tasks::join(tokio::spawn(recovery)).await,
+            false => recovery.await,
+        };
         let plan = outcome.map_err(|error| Status::failed_precondition(error.to_string()))?;
         Ok(Response::new(v1::RecoverReply { plan }))
     }
@@ -98,7 +94,14 @@ impl Recovery for RecoveryService {
             cluster_id,
             with_logs,
         } = request.into_inner();
-        let broker = if_open(self.broker.survey(&cluster_id, with_logs).await)?;
+        let broker = match &self.broker {
+            Some(broker) => match broker.survey(&cluster_id, with_logs).await {
+                // It is still opening its directories. The first call only has to show that the process runs.
+                Err(status) if !with_logs && status.code() == Code::Unavailable => None,
+                outcome => Some(outcome?),
+            },
+            None => None,
+        };
         let controller = match self.controller_of(&cluster_id)? {
             Some(controller) => Some(controller.survey().await?),
             None => None,
@@ -108,10 +111,11 @@ impl Recovery for RecoveryService {
 
     async fn read_metadata(&self, request: Request<v1::ReadMetadataRequest>) -> Answer<v1::MetadataImage> {
         let (source, cluster_id) = (request.get_ref().source(), request.into_inner().cluster_id);
-        let image = match source {
-            Source::Controller => self.controller_of(&cluster_id)?.map(|it| Arc::new(it.image())),
-            Source::Broker => self.broker.metadata(&cluster_id).await?,
-            Source::Backup => self.broker.backup_metadata(&cluster_id).await?,
+        let image = match (source, &self.broker) {
+            (Source::Controller, _) => self.controller_of(&cluster_id)?.map(|it| Arc::new(it.image())),
+            (Source::Broker, Some(broker)) => broker.metadata(&cluster_id).await?,
+            (Source::Backup, Some(broker)) => broker.backup_metadata(&cluster_id).await?,
+            (_, None) => None,
         };
         let image = image.unwrap_or_default();
         Ok(Response::new(v1::MetadataImage {
@@ -129,7 +133,9 @@ impl Recovery for RecoveryService {
         if let Some(controller) = self.controller_of(&cluster_id)? {
             controller.promise(timeline, Some(endpoint))?;
         }
-        if_open(self.broker.promise(&cluster_id, timeline).await)?;
+        if let Some(broker) = &self.broker {
+            broker.promise(&cluster_id, timeline).await?;
+        }
         Ok(Response::new(v1::PromiseReply {}))
     }
 }

@@ -123,7 +123,11 @@ impl RoleStarter {
     /// This begins before the broker starts, since it cannot register without a quorum.
     fn serve_recovery(&self, controller: Option<ControllerRecovery>, stage: &TaskGroup) -> BrokerRecovery {
         let broker = BrokerRecovery::default();
-        let service = RecoveryService::new(controller, broker.clone(), self.config.tls.clone());
+        let service = RecoveryService::new(
+            controller,
+            self.broker_id.map(|_| broker.clone()),
+            self.config.tls.clone(),
+        );
         self.services.add(recovery::SERVICES, &service.routes());
         if let Some(coordinator) = service.coordinator() {
             let probes = self.environment.probes.clone();

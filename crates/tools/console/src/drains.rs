@@ -153,7 +153,7 @@ async fn run(client: &Client, broker: i32, mut steps: BrokerDrain, shared: &Shar
             Ok(Some(state))
                 if state.moving + state.waiting > 0 || (state.stuck > 0 && steps.is_in_controller()) =>
             {
-                change(shared, broker, |drain| drain.update(&state))
+                change(shared, broker, |drain| drain.update(&state));
             }
             Ok(Some(state)) => break Ok(state),
             Ok(None) => {}

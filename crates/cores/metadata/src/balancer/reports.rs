@@ -127,8 +127,8 @@ impl Reports {
     /// Set from a recovery of the controllers until an operator has checked the broker. A new replica could truncate a
     /// stray log that is the only copy of some records, and its copy of a compacted log could mix two leaders.
     pub(super) fn stray_risk(&self, image: &Image, broker: &BrokerImage) -> Option<&'static str> {
-        // Its report may be older than the recovery.
-        if broker.epoch.timeline() < image.index.timeline() {
+        // Its report may be older than the recovery. From level 10 on, safe mode covers that time.
+        if image.position().is_none() && broker.epoch.timeline() < image.index.timeline() {
             return Some("has not restarted since the recovery of the controllers");
         }
         let keeps_strays = self.0.get(&broker.id)?.keeps_strays;

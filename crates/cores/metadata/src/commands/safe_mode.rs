@@ -3,12 +3,13 @@
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::safe_mode::Cause;
-use strom_types::{BrokerId, MetadataPosition};
+use strom_types::{BrokerId, ErrorCode, MetadataPosition};
 
-use super::{CommandError, Context, Reply, broken, require_level};
+use super::{Command, CommandError, Context, Reply, broken, refuse, require_level};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
 use crate::features::SAFE_MODE_LEVEL;
+use crate::image::Image;
 
 pub(super) fn alter(
     builder: &mut MetadataBatchBuilder,
@@ -24,6 +25,34 @@ pub(super) fn alter(
         elected.map_err(|error| broken(&error))?;
     }
     Ok(Reply::Change(v1::ChangeReply::default()))
+}
+
+/// Refuses the changes of clients while a broker has newer metadata, because a recovery would undo them.
+pub(super) fn check_lasting(image: &Image, command: &Command) -> Result<(), CommandError> {
+    let is_of_client = matches!(
+        command,
+        Command::CreateTopics(_)
+            | Command::DeleteTopics(_)
+            | Command::CreatePartitions(_)
+            | Command::AlterConfigs(_)
+            | Command::AlterPartitionReassignments(_)
+            | Command::AlterMoves(_)
+            | Command::AlterMirror(_)
+            | Command::RestoreTopic(_)
+            | Command::CreateAcls(_)
+            | Command::DeleteAcls(_)
+            | Command::AlterUserScramCredentials(_)
+            | Command::AlterClientQuotas(_)
+            | Command::ChangeDelegationToken { .. }
+            | Command::AllocateProducerIds(_)
+    );
+    match image.safeguards.safe_mode {
+        Some(safe_mode) if is_of_client && safe_mode.cause() == Cause::LostMetadata => Err(refuse(
+            ErrorCode::ControllerUnavailable,
+            "The controllers have lost metadata. Bring back their newest disks, or run: strom cluster recover",
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// An earlier cause stays.

@@ -45,7 +45,9 @@ impl ControllerCore {
         let broker = match self.sender(request) {
             Ok(broker) => broker,
             Err(code) => {
-                reply.error = code as i32;
+                // The broker would stop, although its registration may only be lost.
+                let is_early = request.position.is_some() && self.safeguards.awaits_lineage(&self.image);
+                reply.error = if is_early { ErrorCode::NotController } else { code } as i32;
                 return reply;
             }
         };

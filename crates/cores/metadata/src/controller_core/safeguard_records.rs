@@ -47,6 +47,14 @@ impl SafeguardRecords {
         self.is_in_flight = false;
     }
 
+    /// Whether [`is_lost`](Self::is_lost) cannot tell yet, because the lineage does not have this leadership.
+    pub(super) fn awaits_lineage(&self, image: &Image) -> bool {
+        (image.cluster_id().is_empty() || image.feature_level() >= SAFE_MODE_LEVEL)
+            && image
+                .position()
+                .is_none_or(|position| position.leadership != self.leadership)
+    }
+
     /// Whether the metadata lacks an entry that a broker has seen.
     pub(super) fn is_lost(&self, image: &Image, seen: MetadataPosition) -> bool {
         // Brokers can learn of a commit before this controller.

@@ -14,7 +14,7 @@ pub(super) struct Elections<'a> {
     /// The metadata before the recovery.
     pub(super) newest: &'a Image,
     pub(super) logs: &'a SurvivingLogs,
-    pub(super) has_lost_brokers: bool,
+    pub(super) lost_brokers: usize,
     pub(super) accepts_loss: bool,
 }
 
@@ -29,9 +29,15 @@ impl Elections<'_> {
             for (partition, state) in topic.partitions.iter().filter(|(_, state)| !state.restoring) {
                 let key = TopicIdPartition::new(topic.id, *partition);
                 let (best, risk) = self.compare(key);
+                let risk = if best.is_some_and(|log| log.needs_election) {
+                    Some(Kind::Offline)
+                } else {
+                    risk
+                };
+                let state = with_replica(state, best);
                 let state = match best.filter(|_| risk != Some(Kind::Offline)) {
-                    Some(best) => led_by(state, best, self.logs.of_partition(key), risk.is_some()),
-                    None => offline(state),
+                    Some(best) => led_by(&state, best, self.logs.of_partition(key), risk.is_some()),
+                    None => offline(&state),
                 };
                 // Replicas whose brokers have yet to register wait in the ELR.
                 let live = state
@@ -74,7 +80,7 @@ impl Elections<'_> {
         };
         let Some(state) = self.newest.partition(key).filter(|state| is_current(state)) else {
             // A later leader has written records, so neither the ISR nor the replicas are known.
-            let is_certain = !self.has_lost_brokers && logs.iter().all(|log| log.is_intact);
+            let is_certain = self.lost_brokers == 0 && logs.iter().all(|log| log.is_intact);
             return match logs
                 .iter()
                 .all(|log| log.bounds.last_epoch <= best.bounds.last_epoch)
@@ -93,15 +99,29 @@ impl Elections<'_> {
         // A log with an earlier epoch may have a deposed leader's records instead of committed ones.
         let of_last_leader = logs
             .iter()
-            .filter(|log| log.bounds.last_epoch == state.leader_epoch.get());
+            .filter(|log| log.is_intact && log.bounds.last_epoch == state.leader_epoch.get());
         let has_survived = |id: &&BrokerId| logs.iter().any(|log| log.is_intact && log.broker == **id);
         let lost = state.replicas.iter().filter(|id| !has_survived(id)).count();
-        let is_certain = i32::try_from(lost).is_ok_and(|lost| lost < state.min_isr_in_force());
+        // A lost replica may have handed the partition to other lost brokers.
+        let unknown = i32::try_from(lost.max(self.lost_brokers));
+        let is_certain = lost == 0 || unknown.is_ok_and(|unknown| unknown < state.min_isr_in_force());
         (
             best_of(eligible().chain(of_last_leader).copied()),
             (!is_certain).then_some(Kind::Unconfirmed),
         )
     }
+}
+
+/// The best log may be that of a move which the metadata lacks.
+fn with_replica(old: &PartitionState, best: Option<SurvivingLog>) -> PartitionState {
+    let mut state = old.clone();
+    if let Some(best) = best {
+        state
+            .replicas
+            .extend((!old.replicas.contains(&best.broker)).then_some(best.broker));
+        state.set_directory(best.broker, best.directory);
+    }
+    state
 }
 
 /// Only eligible replicas whose logs end like the best one stay in sync. If records may be lost, the election is unclean:
@@ -113,10 +133,6 @@ fn led_by(
     is_unclean: bool,
 ) -> PartitionState {
     let mut state = old.clone();
-    if !state.replicas.contains(&best.broker) {
-        state.replicas.push(best.broker);
-    }
-    state.set_directory(best.broker, best.directory);
     state.recovering |= is_unclean;
     let end = |log: &SurvivingLog| (log.bounds.last_epoch, log.bounds.end_offset);
     let is_in_sync = |log: &&SurvivingLog| {

@@ -18,6 +18,8 @@ pub(super) struct SurvivingLog {
     pub(super) bounds: v1::LogBounds,
     /// It has lost no records through damage, an old copy of its disk, or a crash in page-cache mode.
     pub(super) is_intact: bool,
+    /// Its broker's registration or heartbeat will end its eligibility, so only a later election can choose it.
+    pub(super) needs_election: bool,
 }
 
 #[derive(Default)]
@@ -49,6 +51,13 @@ impl SurvivingLogs {
             return;
         };
         let (is_current, is_ahead) = (is_current(newest, broker, dir), broker.is_ahead_of(newest));
+        // A lost registration may have followed a crash.
+        let (epoch, registered) = (
+            broker.reply.broker_epoch,
+            newest.broker(BrokerId(broker.reply.broker_id)),
+        );
+        let may_have_crashed =
+            !broker.reply.has_kept_page_cache || registered.is_some_and(|it| it.epoch.get() < epoch);
         for log in &dir.logs {
             let (Ok(key), Some(bounds)) = (topic_id_partition(&log.topic_id, log.partition), log.bounds)
             else {
@@ -62,7 +71,7 @@ impl SurvivingLogs {
                     .extend(name.map(|name| (key.topic_id, name.clone())));
             }
             // As at a registration, an only replica stays eligible, because no better one exists.
-            let has_lost_page_cache = !broker.reply.has_kept_page_cache
+            let has_lost_page_cache = may_have_crashed
                 && newest.is_page_cache_topic(key.topic_id)
                 && state.is_some_and(|state| state.settled_replicas().count() > 1);
             let log = SurvivingLog {
@@ -70,6 +79,7 @@ impl SurvivingLogs {
                 directory,
                 bounds,
                 is_intact: is_current && !bounds.is_damaged && !has_lost_page_cache,
+                needs_election: has_lost_page_cache || bounds.is_damaged,
             };
             let is_assigned = state.is_some_and(|state| state.directory_of(log.broker) == directory);
             self.add(key, log, is_assigned);
@@ -84,9 +94,10 @@ impl SurvivingLogs {
     }
 }
 
-/// Of equal logs, the first one wins.
+/// Of equal logs, the first intact one wins.
 pub(super) fn best_of(logs: impl IntoIterator<Item = SurvivingLog>) -> Option<SurvivingLog> {
-    let logs = Vec::from_iter(logs.into_iter().map(|log| (log, log.bounds)));
+    let mut logs = Vec::from_iter(logs.into_iter().map(|log| (log, log.bounds)));
+    logs.sort_by_key(|(log, _)| !log.is_intact);
     best_log(&logs).map(|(log, _)| log)
 }
 

@@ -141,7 +141,8 @@ impl Survey {
         controllers.chain(self.brokers.values().map(|broker| broker.reply.timeline))
     }
 
-    /// Whether there is an active controller, and no node has seen or promised anything that it lacks.
+    /// Whether there is an active controller, and no node has seen or promised anything that it lacks. Without a broker,
+    /// nobody can tell.
     pub fn has_intact_quorum(&self) -> bool {
         let is_intact = |(id, controller): (&NodeId, &v1::ControllerSurvey)| {
             let copy = self.copies.get(&MetadataSource::Controller(*id));
@@ -159,7 +160,7 @@ impl Survey {
             })
         };
         let mut active = self.controllers.iter().filter(|(_, it)| it.is_active).peekable();
-        active.peek().is_some() && active.all(is_intact)
+        !self.brokers.is_empty() && active.peek().is_some() && active.all(is_intact)
     }
 
     /// The copy that continues those of all brokers with records. Its index alone proves nothing, because controllers with

@@ -170,7 +170,7 @@ fn a_silent_broker_must_be_named() {
     let image = cluster(&[1, 2, 3]);
     let survey = survey(&image, [broker(1, &image, 5, 9)]);
     let refused = plan(&survey, MetadataSource::Backup, &image, &options(&[2], true)).unwrap_err();
-    assert!(refused.to_string().ends_with("--lost 3"), "{refused}");
+    assert!(refused.to_string().ends_with("--lost 2,3"), "{refused}");
 }
 
 #[test]

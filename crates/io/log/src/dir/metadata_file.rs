@@ -97,7 +97,7 @@ impl MetadataFile<'_> {
         match write().map_err(|error| LogError::io("write", &self.path(), error)) {
             Ok(()) => return true,
             Err(error) if error.is_resource_shortage() => {
-                tracing::debug!(%error, "cannot store the metadata")
+                tracing::debug!(%error, "cannot store the metadata");
             }
             Err(error) => self.0.fail(&error),
         }

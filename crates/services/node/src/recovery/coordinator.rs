@@ -63,7 +63,8 @@ impl Coordinator {
             lost_brokers: request.lost_brokers.iter().copied().map(BrokerId).collect(),
             accepts_loss: request.accept_loss,
         };
-        let (proposed, _) = plan(&survivors.survey, source, &newest, &options)?;
+        let (proposed, _) =
+            plan(&survivors.survey, source, &newest, &options).map_err(|error| survivors.refusal(error))?;
         match &request.confirmed {
             None => Ok(Some(proposed)),
             Some(confirmed) if !is_confirmed(&proposed, confirmed) => Err(RecoveryFailure::Outdated),
@@ -81,7 +82,8 @@ impl Coordinator {
             .freeze(options.timeline, self.controller.endpoint())
             .await?;
         let (source, newest) = survivors.newest_metadata().await?;
-        let (plan, first) = plan(&survivors.survey, source, &newest, options)?;
+        let (plan, first) =
+            plan(&survivors.survey, source, &newest, options).map_err(|error| survivors.refusal(error))?;
         if !survivors.survey.have_all_promised(options.timeline) || !is_confirmed(&plan, confirmed) {
             return Err(RecoveryFailure::Outdated);
         }

@@ -13,7 +13,6 @@ use strom_types::MetadataOffset;
 use thiserror::Error;
 use tokio::time::timeout;
 use tonic::{Response, Status};
-use tracing::debug;
 
 use super::client::recovery_client;
 
@@ -25,9 +24,10 @@ const LOGS_MAX: Duration = Duration::from_secs(30 * 60);
 
 #[derive(Debug, Error)]
 pub(crate) enum RecoveryFailure {
-    #[error(transparent)]
-    Refused(#[from] RecoveryError),
-    #[error("{endpoint}: {message}")]
+    /// With a line for each address that has not answered.
+    #[error("{0}{1}")]
+    Refused(RecoveryError, String),
+    #[error("{endpoint}: {message}. If this lasts, stop that node, and name its broker with --lost")]
     Call { endpoint: String, message: String },
     #[error("the cluster has changed since the plan was made. Run strom cluster recover again")]
     Outdated,
@@ -57,6 +57,8 @@ pub(super) struct Survivors<'a> {
     cluster_id: &'a str,
     pub(super) survey: Survey,
     asked: BTreeSet<String>,
+    /// Why addresses have not answered.
+    silences: Vec<String>,
     /// Where each role has answered.
     endpoints: BTreeMap<MetadataSource, String>,
 }
@@ -68,6 +70,7 @@ impl<'a> Survivors<'a> {
             cluster_id,
             survey: Survey::default(),
             asked: BTreeSet::new(),
+            silences: Vec::new(),
             endpoints: BTreeMap::new(),
         }
     }
@@ -79,6 +82,10 @@ impl<'a> Survivors<'a> {
             endpoints.retain(|endpoint| self.asked.insert(endpoint.clone()));
             let replies = try_join_all(endpoints.iter().map(|endpoint| self.ask_with_logs(endpoint))).await?;
             for (endpoint, reply) in std::mem::take(&mut endpoints).into_iter().zip(replies) {
+                let reply = reply.unwrap_or_else(|reason| {
+                    self.silences.push(format!("\n  {endpoint}: {reason}"));
+                    v1::SurveyReply::default()
+                });
                 endpoints.extend(reply.controller.iter().flat_map(|it| it.known_endpoints.clone()));
                 let roles = self.survey.add(&endpoint, reply);
                 self.endpoints
@@ -88,13 +95,19 @@ impl<'a> Survivors<'a> {
         Ok(self.endpoints.len() > before)
     }
 
-    /// Empty if the node does not answer at all.
-    async fn ask_with_logs(&self, endpoint: &str) -> Result<v1::SurveyReply, RecoveryFailure> {
+    pub(super) fn refusal(&self, error: RecoveryError) -> RecoveryFailure {
+        RecoveryFailure::Refused(error, self.silences.concat())
+    }
+
+    /// The inner error says why no node of this cluster answers. A node that runs never counts as lost.
+    async fn ask_with_logs(
+        &self,
+        endpoint: &str,
+    ) -> Result<Result<v1::SurveyReply, String>, RecoveryFailure> {
         match self.ask(endpoint, false).await {
-            Ok(reply) if reply.broker.is_some() => self.ask(endpoint, true).await,
-            outcome => Ok(outcome
-                .inspect_err(|error| debug!(%error, "a node does not answer"))
-                .unwrap_or_default()),
+            Ok(_) => self.ask(endpoint, true).await.map(Ok),
+            Err(RecoveryFailure::Call { message, .. }) => Ok(Err(message)),
+            Err(error) => Err(error),
         }
     }
 
@@ -116,7 +129,7 @@ impl<'a> Survivors<'a> {
     pub(super) async fn newest_metadata(&mut self) -> Result<(MetadataSource, Image), RecoveryFailure> {
         let mut backup = None;
         loop {
-            let source = self.survey.newest()?;
+            let source = self.survey.newest().map_err(|error| self.refusal(error))?;
             let endpoint = self.endpoints.get(&source).map_or("", String::as_str);
             let image = match source {
                 MetadataSource::Backup => backup.clone().unwrap_or_default(),
@@ -168,7 +181,8 @@ impl<'a> Survivors<'a> {
                 .await
         };
         let reply = within(CALL_MAX, endpoint, call).await?;
-        Ok(Image::from_records(MetadataOffset(reply.index), reply.records).map_err(RecoveryError::from)?)
+        Image::from_records(MetadataOffset(reply.index), reply.records)
+            .map_err(|error| self.refusal(error.into()))
     }
 
     /// Has all survivors promise the timeline, and surveys them again. No record is acknowledged after that survey.

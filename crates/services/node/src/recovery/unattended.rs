@@ -16,7 +16,9 @@ use super::coordinator::Coordinator;
 use super::survivors::RecoveryFailure;
 
 const COMPONENT: &str = "recovery";
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Shorter than an election timeout, so that old controllers find the new quorum before they can elect a leader.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const PLAN_INTERVAL: Duration = Duration::from_secs(1);
 /// After this time, a requested recovery does without silent brokers, if every partition keeps a replica that was in sync.
 const BROKERS_WAIT: Duration = Duration::from_secs(30);
 const SUPERSEDED: &str =
@@ -48,17 +50,25 @@ impl Coordinator {
 
     async fn look_for_later_quorum(&self) {
         let (silent, survivors) = (self.controller.silent_controllers().await, self.survivors());
-        let replies = join_all(silent.iter().map(|endpoint| survivors.ask(endpoint, false))).await;
-        for other in replies.into_iter().filter_map(|reply| reply.ok()?.controller) {
-            self.controller.observe(other.timeline);
-        }
+        let survivors = &survivors;
+        let ask = |endpoint: String| async move {
+            if let Some(other) = survivors
+                .ask(&endpoint, false)
+                .await
+                .ok()
+                .and_then(|reply| reply.controller)
+            {
+                self.controller.observe(other.timeline);
+            }
+        };
+        join_all(silent.into_iter().map(ask)).await;
     }
 
     async fn recover_as_requested(&self, probes: &Probes) {
         let (began, image, mut logged) = (Instant::now(), self.controller.image(), String::new());
         while self.controller.is_superseded() {
             // Brokers need a moment to call, which shows their addresses.
-            sleep(CHECK_INTERVAL).await;
+            sleep(PLAN_INTERVAL).await;
             match self.confirm(began.elapsed() > BROKERS_WAIT).await {
                 // Each failure uses up a timeline, so an operator has to look at it.
                 Ok(request) => {
@@ -82,7 +92,7 @@ impl Coordinator {
         let mut request = v1::RecoverRequest::default();
         let mut obstacle = None;
         let mut plan = self.recover(&request).await;
-        if let Err(RecoveryFailure::Refused(error @ RecoveryError::SilentBrokers(silent))) = &plan
+        if let Err(RecoveryFailure::Refused(error @ RecoveryError::SilentBrokers { silent, .. }, _)) = &plan
             && has_waited
         {
             obstacle = Some(error.to_string());
@@ -91,7 +101,9 @@ impl Coordinator {
         }
         request.confirmed = plan.map_err(|error| error.to_string())?;
         let has_known_loss = |plan: &v1::RecoveryPlan| {
-            plan.lacks_metadata || plan.risks.iter().any(|risk| risk.kind() != Kind::Unconfirmed)
+            plan.lacks_metadata
+                || !plan.backup_error.is_empty()
+                || plan.risks.iter().any(|risk| risk.kind() != Kind::Unconfirmed)
         };
         let obstacle = obstacle.filter(|_| request.confirmed.as_ref().is_some_and(has_known_loss));
         obstacle.map_or(Ok(request), Err)

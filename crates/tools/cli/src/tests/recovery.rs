@@ -94,7 +94,7 @@ async fn the_plan_names_everything_that_may_be_lost() {
         "from their logs: visits.",
         "no replica has survived:\n- visits: 0\n1 partition will stay offline",
         "--accept-loss elects the best one:\n- orders: 8\n5 partitions may lack",
-        "- orders: 0-2, 7\n- visits: 1\nAll other partitions keep",
+        "- orders: 0-2, 7\n- visits: 1",
     ] {
         assert!(result.out.contains(text), "{text}: {}", result.out);
     }

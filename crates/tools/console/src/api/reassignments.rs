@@ -7,12 +7,12 @@ use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use strom_kafka_client::admin::reassignments::Reassignment;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
-use strom_operations::reassign::{Move, Plan, drain, survey};
+use strom_operations::reassign::{Move, Plan, drain, draining_broker, move_requests, survey};
 
 use super::partitions::{largest, sizes};
 use crate::app::App;
 use crate::drains::{Drain, LISTED_MAX, StuckPartition};
-use crate::error::{ApiError, Json};
+use crate::error::{ApiError, ErrorKind, Json};
 use crate::input::Input;
 use crate::user::{Editor, User};
 
@@ -135,7 +135,7 @@ pub(super) async fn begin(
             None => {
                 app.drains
                     .begin(client, wanted.broker, total, &app.shutdown)
-                    .await?
+                    .await?;
             }
             Some(_) => stuck.extend(execute(client, &plan.moves).await?),
         }
@@ -221,11 +221,18 @@ pub(super) async fn cancel(
     if chosen.is_none() {
         app.drains.end_all(&session.client).await?;
     }
-    let under_way = session.client.reassignments().await?;
-    let keys = under_way
-        .into_keys()
-        .filter(|key| chosen.as_ref().is_none_or(|chosen| chosen.contains(key)));
-    let keys: Vec<TopicPartition> = keys.collect();
+    let mut moving = session.client.reassignments().await?;
+    if let Some(chosen) = &chosen {
+        moving.retain(|key, _| chosen.contains(key));
+        if let Some(id) = draining_broker(&move_requests(&session.client).await?, &moving) {
+            let message = format!(
+                "the drain of broker {id} would start this move again. Cancel all moves, or run: \
+                 strom cluster moves cancel --broker {id}"
+            );
+            return Err(ApiError::new(ErrorKind::Conflict, message));
+        }
+    }
+    let keys: Vec<TopicPartition> = moving.into_keys().collect();
     let refused: BTreeMap<TopicPartition, KafkaError> = match keys.is_empty() {
         true => BTreeMap::new(),
         false => session.client.cancel_reassignments(&keys).await?,

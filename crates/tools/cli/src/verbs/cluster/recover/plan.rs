@@ -10,7 +10,8 @@ use strom_types::quantity;
 use crate::output::{Block, View, joined};
 
 const NOTHING_TO_RECOVER: &str = "There is nothing to recover: a controller is active, and no running broker has reported newer \
-    metadata. If topics are missing, start the brokers, and run the command again.";
+    metadata. If topics are missing, start the brokers, and run the command again. For partitions without a leader, run \
+    `strom topic elect-leader TOPIC --unclean`.";
 
 #[derive(Serialize)]
 pub(super) struct RecoveryReport<'a> {
@@ -153,7 +154,8 @@ impl<'a> RecoveryPlan<'a> {
             vec!["Changes of topics, configs, users and ACLs that no survivor has seen are lost.".to_owned()];
         if self.lacks_metadata {
             lines.push(
-                "A broker has seen newer metadata, but has no copy of it. Those changes are lost, too."
+                "A broker or the object store shows newer metadata, but has no copy of it. Those changes are lost, too, and so \
+                 are records that only newer disks had."
                     .to_owned(),
             );
         }
@@ -192,7 +194,9 @@ impl<'a> RecoveryPlan<'a> {
                     .map(|(topic, partitions)| format!("- {topic}: {}", ranges(partitions))),
             );
         }
-        if u32::try_from(self.risks.len()).is_ok_and(|at_risk| at_risk < self.partitions) {
+        if !self.lacks_metadata
+            && u32::try_from(self.risks.len()).is_ok_and(|at_risk| at_risk < self.partitions)
+        {
             let all = if lines.is_empty() { "All" } else { "All other" };
             lines.push(format!(
                 "{all} partitions keep every record that was acknowledged with acks=all."
