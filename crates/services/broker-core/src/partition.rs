@@ -254,7 +254,6 @@ impl Partition {
         self.inner.lock().config.clone()
     }
 
-    #[cfg(any(test, feature = "test-hooks"))]
     pub fn role(&self) -> strom_replication::RoleKind {
         self.inner.lock().replica.role()
     }
