@@ -124,7 +124,12 @@ impl LogDir {
         };
         meta.keep_strays |= may_have_lost;
         meta.broker_epoch = Some(epoch);
-        match meta.write(&*self.shared.storage, &self.shared.path) {
+        let kept = if may_have_lost {
+            self.keep_records()
+        } else {
+            Ok(())
+        };
+        match meta.write(&*self.shared.storage, &self.shared.path).and(kept) {
             // A full disk must not keep a broker from starting. The next process then compares with an older epoch,
             // which works as well.
             Err(error) if error.is_resource_shortage() => {

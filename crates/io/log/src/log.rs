@@ -10,6 +10,7 @@ mod files;
 mod flush;
 mod gap_batch;
 mod index_check;
+mod kept_records;
 mod lending;
 mod listener;
 mod loader;

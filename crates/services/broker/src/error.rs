@@ -24,8 +24,11 @@ pub enum BrokerError {
     RemoteRuntime(std::io::Error),
     #[error("a task of the broker failed: {0}")]
     TaskFailed(String),
-    /// Another process has registered with this broker id, so this one must not serve any more.
-    #[error("the registration of this broker is no longer valid: {0}")]
+    /// Another process has registered with this broker id, or a recovery has ended the registration.
+    #[error(
+        "the registration of this broker is no longer valid: {0}. Another process with this id can cause this, and so can \
+        a recovery of the cluster. After a recovery, start this broker again"
+    )]
     Superseded(String),
     /// Possible only while this broker was cut off: the controllers do not unregister a broker that sends heartbeats.
     #[error(

@@ -21,6 +21,7 @@ use crate::durable_offsets::DurableOffsetMarks;
 use crate::error::LogError;
 use crate::format::log_checkpoint::read_checkpoint;
 use crate::log::shared::epoch_journal::EpochJournal;
+use crate::log::shared::kept_epochs::UNKNOWN_EPOCH;
 use crate::log::shared::{DirShared, StoredDirState};
 use crate::log::{Loans, Log, LogListener, Mutation};
 use crate::partition_dirs::list_partitions;
@@ -76,6 +77,7 @@ impl LogDir {
             journal,
         };
         let shared = Arc::new(DirShared::new(path.to_owned(), storage, config, listener, stored));
+        shared.kept_epochs.load(&*shared.storage, path)?;
         let inner = Arc::new(Inner {
             writer: Writer::new(shared.clone()),
             flusher: Flusher::new(shared.clone()),
@@ -181,6 +183,9 @@ impl LogDir {
                 Ok(false) | Err(LogError::Corrupt { .. }) => {}
                 Err(error) => return Err(error),
             }
+        }
+        if self.shared.kept_epochs.get(id) == Some(UNKNOWN_EPOCH) && log.quarantined().is_none() {
+            self.shared.kept_epochs.set(id, log.latest_epoch());
         }
         if let Some(before) = self.inner.lent_before.lock().remove(&id) {
             let end = before.min(log.log_end_offset());

@@ -10,10 +10,8 @@ use uuid::Uuid;
 
 use super::{LogDir, SetAsideLog};
 use crate::error::LogError;
+use crate::log::shared::kept_epochs::{KEPT_FOLDER, UNKNOWN_EPOCH};
 use crate::partition_dirs::{self, STRAY_SUFFIX, TRASH_SUFFIX};
-
-/// Nothing in this folder is deleted automatically.
-const KEPT_FOLDER: &str = "kept-logs";
 
 /// The directories that were renamed, and whether all could be.
 type MoveOutcome = (Vec<PathBuf>, Result<(), LogError>);
@@ -108,6 +106,10 @@ impl LogDir {
                 "moved the logs that were kept after a loss of metadata; delete this folder if no topic lacks records"
             );
         }
+        // The logs have been opened by now, so their epochs are known.
+        let meta = self.meta.lock();
+        self.shared.kept_epochs.store(storage, self.path())?;
+        drop(meta);
         self.change_meta(|meta| meta.keep_strays = false)
     }
 
@@ -139,7 +141,26 @@ impl LogDir {
         if std::mem::replace(&mut meta.keep_strays, true) {
             return Ok(());
         }
-        meta.write(&*self.shared.storage, &self.shared.path)
+        let kept = self.keep_records();
+        meta.write(&*self.shared.storage, &self.shared.path).and(kept)
+    }
+
+    /// Makes truncations save the records that the logs have now. The caller holds the lock of `meta`.
+    pub(super) fn keep_records(&self) -> Result<(), LogError> {
+        for id in self.partition_ids() {
+            let log = self.get(id).filter(|log| log.quarantined().is_none());
+            self.shared
+                .kept_epochs
+                .set(id, log.map_or(UNKNOWN_EPOCH, |log| log.latest_epoch()));
+        }
+        self.shared.kept_epochs.store(&*self.shared.storage, self.path())
+    }
+
+    /// The folder with the records that were kept after a loss of metadata, unless it is empty. Reads from the disk.
+    pub fn kept_logs(&self) -> Option<PathBuf> {
+        let folder = self.path().join(KEPT_FOLDER);
+        let entries = self.shared.storage.list(&folder).ok()?;
+        (!entries.is_empty()).then_some(folder)
     }
 
     /// Closes logs and renames their directories. Returns the new paths, and the first error of a rename. A log that

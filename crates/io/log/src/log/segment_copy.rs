@@ -1,6 +1,7 @@
 //! The part of a segment that a truncation keeps, in a new file. It replaces a file whose end may have been lent.
 
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -15,6 +16,28 @@ const STEP_BYTES: usize = 1 << 20;
 pub(super) fn is_segment_copy(name: &str) -> bool {
     name.rsplit_once('.')
         .is_some_and(|(_, extension)| extension == EXTENSION)
+}
+
+/// A truncation is tried again and again, and its copies must not fill the disk each time.
+pub(super) fn check_room(files: &LogFiles, bytes: u64) -> io::Result<()> {
+    let available = files.dir.storage.available_bytes()?;
+    if available.saturating_sub(files.dir.disk_reserve()) < bytes {
+        return Err(rustix::io::Errno::NOSPC.into());
+    }
+    Ok(())
+}
+
+/// Copies a range of `from` to the start of `to`.
+pub(super) fn copy_range(from: &dyn StorageFile, range: Range<u64>, to: &dyn StorageFile) -> io::Result<()> {
+    for position in (range.start..range.end).step_by(STEP_BYTES) {
+        let left = usize::try_from(range.end - position).unwrap_or(usize::MAX);
+        let bytes = from.read_at(position, left.min(STEP_BYTES))?;
+        if bytes.len() < left.min(STEP_BYTES) {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        write_all_at(to, &bytes, position - range.start)?;
+    }
+    Ok(())
 }
 
 /// Dropping it removes the file, unless that has replaced the segment's.
@@ -37,14 +60,7 @@ impl SegmentCopy {
             .with_extension(EXTENSION);
         let storage = &files.dir.storage;
         let write = || {
-            // The truncation is tried again and again, and must not fill the disk each time.
-            if storage
-                .available_bytes()?
-                .saturating_sub(files.dir.disk_reserve())
-                < end.position
-            {
-                return Err(rustix::io::Errno::NOSPC.into());
-            }
+            check_room(files, end.position)?;
             let copy = SegmentCopy {
                 file: storage.open(&path, true)?,
                 end,
@@ -58,14 +74,7 @@ impl SegmentCopy {
 
     fn fill_from(&self, segment: &dyn StorageFile) -> io::Result<()> {
         self.file.set_len(0)?;
-        for position in (0..self.end.position).step_by(STEP_BYTES) {
-            let left = usize::try_from(self.end.position - position).unwrap_or(usize::MAX);
-            let bytes = segment.read_at(position, left.min(STEP_BYTES))?;
-            if bytes.len() < left.min(STEP_BYTES) {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-            write_all_at(&*self.file, &bytes, position)?;
-        }
+        copy_range(segment, 0..self.end.position, &*self.file)?;
         // Nothing has checked the copied batches.
         self.file.drop_from_page_cache(0..self.end.position);
         Ok(())

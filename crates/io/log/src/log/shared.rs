@@ -4,6 +4,7 @@ pub(crate) mod append_priority;
 pub(crate) mod deleted_segments;
 pub(crate) mod epoch_journal;
 mod flush_deadlines;
+pub(crate) mod kept_epochs;
 pub(crate) mod mutations;
 mod open_files;
 mod recent_pages;
@@ -33,6 +34,7 @@ use append_priority::AppendPriority;
 use deleted_segments::DeletedSegments;
 use epoch_journal::{EpochJournal, EpochJournalFile};
 use flush_deadlines::FlushDeadlines;
+use kept_epochs::KeptEpochs;
 use mutations::MutationQueue;
 use open_files::OpenFiles;
 use recent_pages::RecentPages;
@@ -62,6 +64,7 @@ pub(crate) struct DirShared {
     /// Held for a round of mutations.
     pub(crate) mutation_lock: Mutex<()>,
     pub(crate) journal: EpochJournalFile,
+    pub(crate) kept_epochs: KeptEpochs,
     pub(crate) watchdog: Watchdog,
     pub(crate) wal: Wal<Log>,
     pub(crate) open_files: Arc<OpenFiles>,
@@ -188,6 +191,7 @@ impl DirShared {
                 is_full: AtomicBool::new(false),
             },
             watchdog: Watchdog::default(),
+            kept_epochs: KeptEpochs::default(),
             mutation_lock: Mutex::default(),
             journal: EpochJournalFile::new(found.journal),
             open_files: files,

@@ -7,6 +7,7 @@ use strom_records::BatchHeader;
 use strom_types::Offset;
 
 use super::epoch_file::StagedEpochFile;
+use super::kept_records::KeptRecords;
 use super::mutate::{FileCut, MutationStep, RemainingWork, ShortenedFile};
 use super::recent_producers::RecentProducers;
 use super::segment_copy::SegmentCopy;
@@ -20,6 +21,7 @@ use crate::storage::StorageFile;
 
 impl Log {
     pub(super) fn begin_truncation(&self, offset: Offset) -> Result<MutationStep, LogError> {
+        KeptRecords::save(self, offset)?;
         let (truncation, mut copy) = (self.files.truncation(), None::<SegmentCopy>);
         loop {
             let io = self.io.lock();
@@ -38,6 +40,7 @@ impl Log {
     }
 
     pub(super) fn begin_restart(&self, offset: Offset) -> Result<MutationStep, LogError> {
+        KeptRecords::save(self, 0)?;
         let io = self.io.lock();
         self.write_wal_backlog(&io)?;
         self.files.truncation().restart(&mut *self.opened()?, offset)
@@ -218,7 +221,11 @@ impl Truncation<'_> {
 
     /// Where the last batch wholly below `offset` ends, and the new log end. That is `offset`, or the start of the
     /// batch that contains it. Compaction may have left a gap between the two.
-    fn position_of(&self, state: &mut LogState, offset: Offset) -> Result<(LogPosition, Offset), LogError> {
+    pub(super) fn position_of(
+        &self,
+        state: &mut LogState,
+        offset: Offset,
+    ) -> Result<(LogPosition, Offset), LogError> {
         let from = state
             .segment_start(offset)
             .max(self.files.replay().walk_start_before(state, offset)?);

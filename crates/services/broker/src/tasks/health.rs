@@ -9,6 +9,7 @@ use strom_tasks::Shutdown;
 use strom_telemetry::Probes;
 use strom_types::{BrokerId, DirectoryIndex, TopicIdPartition};
 use tokio::sync::watch;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
 
 use crate::lifecycle::{AWAITS_RECOVERY, BrokerStatus};
@@ -54,9 +55,41 @@ fn restore_state(broker: &Broker) -> Option<String> {
     broker.context().restore_progress().describe()
 }
 
+/// Looks for kept logs in the background, so that a hung disk does not delay the probes.
+#[derive(Default)]
+struct KeptLogsCheck {
+    running: Option<JoinHandle<Option<String>>>,
+    trouble: Option<String>,
+}
+
+impl KeptLogsCheck {
+    async fn refresh(&mut self, broker: &Broker) {
+        if let Some(finished) = self.running.take_if(|task| task.is_finished()) {
+            self.trouble = finished.await.ok().flatten();
+        }
+        if self.running.is_none() {
+            let broker = broker.clone();
+            self.running = Some(spawn_blocking(move || kept_logs_trouble(&broker)));
+        }
+    }
+}
+
+fn kept_logs_trouble(broker: &Broker) -> Option<String> {
+    let folder = broker.dirs().online().find_map(|dir| dir.kept_logs())?;
+    Some(format!(
+        "{} has records that topics may lack after a recovery: read them with `strom log dump`, then remove the folder",
+        folder.display()
+    ))
+}
+
 /// One of them may be the cause of another, so none is hidden.
-fn troubles(broker: &Broker) -> Option<String> {
-    let all = [disk_trouble(broker), restore_state(broker), store_trouble(broker)];
+fn troubles(broker: &Broker, kept: &KeptLogsCheck) -> Option<String> {
+    let all = [
+        disk_trouble(broker),
+        restore_state(broker),
+        store_trouble(broker),
+        kept.trouble.clone(),
+    ];
     all.into_iter()
         .flatten()
         .reduce(|first, next| format!("{first}. Also, {next}"))
@@ -129,7 +162,9 @@ pub(crate) async fn report_health(
     stop: Shutdown,
 ) {
     let mut has_caught_up = false;
+    let mut kept = KeptLogsCheck::default();
     loop {
+        kept.refresh(&broker).await;
         let mut next_check = DISK_CHECK_INTERVAL;
         let session = *status.borrow_and_update();
         let is_restoring = restore_state(&broker).is_some();
@@ -157,10 +192,10 @@ pub(crate) async fn report_health(
             })
             .flatten()
         {
-            let also = troubles(&broker).map(|trouble| format!(". Also, {trouble}"));
+            let also = troubles(&broker, &kept).map(|trouble| format!(". Also, {trouble}"));
             probes.set_not_ready(component, format!("{lag}{}", also.unwrap_or_default()));
             next_check = SYNC_CHECK_INTERVAL;
-        } else if let Some(trouble) = troubles(&broker) {
+        } else if let Some(trouble) = troubles(&broker, &kept) {
             has_caught_up |= !is_restoring;
             probes.set_degraded(component, trouble);
         } else {

@@ -1,0 +1,175 @@
+//! Saves records from before a loss of metadata in `kept-logs`, before a truncation drops them.
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use strom_types::Offset;
+
+use super::segment_copy::{check_room, copy_range};
+use super::shared::kept_epochs::KEPT_FOLDER;
+use super::{Log, LogFiles};
+use crate::error::LogError;
+use crate::segment::{LogPosition, SegmentFile};
+use crate::storage::write_all_at;
+use crate::tail::TailBatches;
+
+/// The end of a log that is about to be dropped.
+pub(super) struct KeptRecords {
+    /// The same in each attempt, so that the records are saved only once.
+    name: String,
+    from: LogPosition,
+    /// The base offset of each segment, and its dropped bytes.
+    segments: Vec<(Offset, Range<u64>)>,
+    unwritten: Vec<TailBatches>,
+}
+
+impl KeptRecords {
+    /// Saves the records from `offset` on, if they may be the only copies. No lock of the log is held during the copy:
+    /// the caller's turn to mutate keeps the segments in place.
+    pub(super) fn save(log: &Log, offset: Offset) -> Result<(), LogError> {
+        let Some(kept) = Self::find(log, offset)? else {
+            return Ok(());
+        };
+        let folder = log.files.dir.path.join(KEPT_FOLDER);
+        let written = kept
+            .write(&log.files, &folder)
+            .map_err(|error| LogError::io("save records in", &folder, error));
+        let lacks_room = written.as_ref().is_err_and(LogError::is_disk_full);
+        if lacks_room && !std::mem::replace(&mut log.state.lock().loans.lacks_room, true) {
+            tracing::error!(log = %kept.name, "a truncation waits for disk space to save records in kept-logs");
+        }
+        written
+    }
+
+    fn find(log: &Log, offset: Offset) -> Result<Option<Self>, LogError> {
+        let LogFiles { id, topic, dir, .. } = &log.files;
+        let Some(kept_epoch) = dir.kept_epochs.get(*id) else {
+            return Ok(None);
+        };
+        let _io = log.io.lock();
+        let mut state = log.opened()?;
+        let (offset, end) = (offset.max(state.offsets.start), state.offsets.end);
+        if offset >= end || state.epochs.epoch_at(offset) > kept_epoch {
+            return Ok(None);
+        }
+        let (from, _) = log.files.truncation().position_of(&mut state, offset)?;
+        let segments = (state.segments.iter())
+            .filter(|segment| segment.base_offset >= from.segment_base)
+            .map(|segment| {
+                let base = segment.base_offset;
+                let start = if base == from.segment_base {
+                    from.position
+                } else {
+                    0
+                };
+                (base, start..segment.size)
+            });
+        let (last, epoch) = (end - 1, state.epochs.epoch_at(end - 1).get());
+        Ok(Some(KeptRecords {
+            name: format!(
+                "{topic:.140}-{}.{}.{offset}-{last}.{epoch}",
+                id.partition, id.topic_id
+            ),
+            from,
+            segments: segments.filter(|(_, bytes)| !bytes.is_empty()).collect(),
+            unwritten: state.tail.from(state.offsets.written.offset).cloned().collect(),
+        }))
+    }
+
+    fn write(&self, files: &LogFiles, folder: &Path) -> io::Result<()> {
+        let storage = &files.dir.storage;
+        storage.create_dir(folder)?;
+        if !storage.list(folder)?.iter().any(|entry| entry.name == self.name) {
+            check_room(
+                files,
+                self.segments
+                    .iter()
+                    .map(|(_, bytes)| bytes.end - bytes.start)
+                    .sum(),
+            )?;
+            let (staged, path) = (folder.join(format!("{}.tmp", self.name)), folder.join(&self.name));
+            storage.create_dir(&staged)?;
+            for (base, bytes) in &self.segments {
+                self.write_segment(files, &staged, *base, bytes)?;
+            }
+            storage.sync_dir(&staged)?;
+            storage.rename(&staged, &path)?;
+            tracing::error!(
+                partition = %files.id, topic = %files.topic, path = %path.display(),
+                "dropping records from before a recovery, which may have been acknowledged; a copy is kept"
+            );
+        }
+        storage.sync_dir(folder)?;
+        storage.sync_dir(&files.dir.path)
+    }
+
+    fn write_segment(
+        &self,
+        files: &LogFiles,
+        folder: &Path,
+        base: Offset,
+        bytes: &Range<u64>,
+    ) -> io::Result<()> {
+        let storage = &files.dir.storage;
+        let copy = storage.open(&SegmentFile::Log.path(folder, base.max(self.from.offset)), true)?;
+        copy.set_len(0)?;
+        let mut unwritten = self
+            .unwritten
+            .iter()
+            .filter(|batches| batches.segment_base == base)
+            .peekable();
+        let written = bytes.start..unwritten.peek().map_or(bytes.end, |batches| batches.position);
+        if !written.is_empty() {
+            let segment = storage.open(&SegmentFile::Log.path(&files.path, base), false)?;
+            copy_range(&*segment, written, &*copy)?;
+        }
+        for batches in unwritten {
+            let whole = [&*batches.head, &*batches.body].concat();
+            let skipped = usize::try_from(bytes.start.saturating_sub(batches.position)).unwrap_or(usize::MAX);
+            write_all_at(
+                &*copy,
+                whole.get(skipped..).unwrap_or_default(),
+                batches.position.saturating_sub(bytes.start),
+            )?;
+        }
+        copy.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::{Storage, read_file};
+    use crate::test_log::{append, open};
+    use crate::{FaultStorage, Mutation};
+
+    #[test]
+    fn dropped_records_are_saved_only_after_a_loss_of_metadata() {
+        let disk = FaultStorage::default();
+        let (dir, log) = open(&disk, false);
+        let read = |folder: &Path, base| {
+            read_file(&disk, &SegmentFile::Log.path(folder, base), 1_000)
+                .unwrap()
+                .unwrap()
+        };
+        (0..3).for_each(|_| append(&log));
+        dir.write_round();
+        let all = read(&log.files.path, 0);
+        log.mutate(Mutation::TruncateTo(2)).unwrap();
+        assert_eq!(dir.kept_logs(), None);
+        // This record is only in memory.
+        append(&log);
+        dir.archive_strays(&[], &[]).unwrap();
+        log.mutate(Mutation::TruncateTo(1)).unwrap();
+        log.mutate(Mutation::RestartAt(9)).unwrap();
+        let folder = dir.kept_logs().unwrap();
+        let mut kept = Storage::list(&disk, &folder).unwrap();
+        kept.sort_by(|a, b| a.name.cmp(&b.name));
+        let saved = kept
+            .iter()
+            .zip(0..)
+            .flat_map(|(entry, base)| read(&folder.join(&entry.name), base));
+        assert_eq!(saved.collect::<Vec<_>>(), all);
+    }
+}
