@@ -1,6 +1,8 @@
 //! `strom controller recover`: begins a recovery on the disk of a stopped controller.
 
+use std::fs;
 use std::io::{self, BufRead, Write};
+use std::path::Path;
 use std::process::ExitCode;
 
 use strom_node::SurvivingController;
@@ -11,7 +13,7 @@ const WITH_COPIES: &str = "\
 At its next start, this controller replaces the quorum. It takes the newest metadata of any controller, broker or backup.
 Changes that no survivor has seen are lost. Confirm this on only one controller.
 It waits 30 seconds for missing brokers, and longer if a partition has no other replica that was in sync.
-Records that only those brokers have are then lost, even if they return.
+Records that only those brokers have are then missing from their topics, even if they return.
 To see first what may be lost, do not confirm. Start the controller, and run: strom cluster recover";
 const AFTER_WITH_COPIES: &str = "\
 Start all surviving brokers, too. The controller logs what it waits for.
@@ -33,10 +35,21 @@ Brokers keep the logs that the metadata lacks. At feature level 10, they move th
 
 pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
     let dir = args.data_dir.join("controller");
+    let of_broker = cluster_id_of_broker(&args.data_dir);
+    if let Some(cluster_id) = of_broker.as_ref().filter(|_| !dir.exists()) {
+        return recover_empty(args, &dir, cluster_id);
+    }
     let survivor = match SurvivingController::open(&dir) {
         Ok(survivor) => survivor,
         Err(error) => return failed(&format!("{}: {error}", dir.display())),
     };
+    if let Some(cluster_id) = of_broker.filter(|id| id != survivor.cluster_id()) {
+        return failed(&format!(
+            "{} belongs to cluster {}, but the broker to {cluster_id}. Move that folder away, and run the command again",
+            dir.display(),
+            survivor.cluster_id()
+        ));
+    }
     let (node, image) = (survivor.node(), survivor.image());
     let (term, index) = survivor.last_entry();
     println!(
@@ -57,6 +70,31 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
     match survivor.recover(&dir) {
         Ok(()) => {
             println!("Done. Start controller {node} as before.\n{next_steps}");
+            ExitCode::SUCCESS
+        }
+        Err(error) => failed(&error.to_string()),
+    }
+}
+
+/// `None` unless a broker in the same directory has a copy of the metadata.
+fn cluster_id_of_broker(data_dir: &Path) -> Option<String> {
+    let dir = Some(data_dir.join("broker")).filter(|dir| dir.join("cluster-metadata").exists())?;
+    let text = fs::read_to_string(dir.join("meta.properties")).ok()?;
+    text.lines()
+        .find_map(|line| Some(line.strip_prefix("cluster.id=")?.trim().to_owned()))
+}
+
+fn recover_empty(args: &RecoverArgs, dir: &Path, cluster_id: &str) -> ExitCode {
+    println!(
+        "The controller has no data, but the broker has the metadata of cluster {cluster_id}.\n{WITH_COPIES}"
+    );
+    if !args.yes {
+        eprintln!("strom: add --yes to confirm");
+        return ExitCode::from(2);
+    }
+    match SurvivingController::recover_empty(dir, cluster_id) {
+        Ok(()) => {
+            println!("Done. Start the node as before.\n{AFTER_WITH_COPIES}");
             ExitCode::SUCCESS
         }
         Err(error) => failed(&error.to_string()),

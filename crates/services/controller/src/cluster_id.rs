@@ -52,7 +52,7 @@ fn read(data_dir: &Path) -> io::Result<Option<String>> {
     }
 }
 
-fn write(data_dir: &Path, id: &str) -> io::Result<()> {
+pub(crate) fn write(data_dir: &Path, id: &str) -> io::Result<()> {
     let temporary = data_dir.join(format!("{FILE}.tmp"));
     let mut file = File::create(&temporary)?;
     writeln!(file, "{id}")?;

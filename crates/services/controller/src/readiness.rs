@@ -64,7 +64,7 @@ async fn update_probes(
         } else if answered == RaftAnswer::Removed {
             probes.set_not_ready(component, "it is not a member of the quorum");
         } else if leader.is_none() {
-            probes.set_not_ready(component, "the quorum has no leader");
+            probes.set_not_ready(component, "the quorum has no leader. If most controllers have lost their disks, run strom cluster recover");
         } else if log.image().cluster_id().is_empty() {
             probes.set_not_ready(component, "the metadata has not arrived yet");
         } else if let Some(obstacle) = obstacle {

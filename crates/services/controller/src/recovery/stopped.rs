@@ -12,6 +12,7 @@ use strom_types::{MetadataOffset, NodeId};
 use thiserror::Error;
 
 use super::new_quorum;
+use crate::cluster_id;
 use crate::state_machine::{LogLimits, MetadataStateMachine};
 
 #[derive(Debug, Error)]
@@ -27,6 +28,11 @@ pub enum StoppedRecoveryError {
 /// An empty file that asks for a recovery at the next start. It means nothing once the metadata is in another timeline.
 pub(super) fn request_file(data_dir: &Path, index: MetadataOffset) -> PathBuf {
     data_dir.join(format!("recover-timeline-{}", index.timeline()))
+}
+
+fn store_request(data_dir: &Path, index: MetadataOffset) -> io::Result<()> {
+    fs::write(request_file(data_dir, index), [])?;
+    File::open(data_dir)?.sync_all()
 }
 
 /// The data of a stopped controller.
@@ -47,8 +53,14 @@ impl SurvivingController {
         if !self.brokers_have_copies() {
             return self.recover_alone();
         }
-        fs::write(request_file(data_dir, self.image().index), [])?;
-        Ok(File::open(data_dir)?.sync_all()?)
+        Ok(store_request(data_dir, self.image().index)?)
+    }
+
+    /// Requests a recovery for a controller whose directory is lost. By itself, it would begin another cluster.
+    pub fn recover_empty(data_dir: &Path, cluster_id: &str) -> Result<(), StoppedRecoveryError> {
+        fs::create_dir_all(data_dir)?;
+        cluster_id::write(data_dir, cluster_id)?;
+        Ok(store_request(data_dir, MetadataOffset(0))?)
     }
 }
 

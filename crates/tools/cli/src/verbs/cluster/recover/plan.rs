@@ -167,7 +167,7 @@ impl<'a> RecoveryPlan<'a> {
         if !self.recreated_topics.is_empty() {
             lines.push(format!(
                 "Missing partitions of these topics are created from their logs: {}. Missing topics lose their configs, and get \
-                 unlimited retention.",
+                 unlimited retention. Check their numbers of partitions, because empty ones leave no trace.",
                 self.recreated_topics.join(", ")
             ));
         }
