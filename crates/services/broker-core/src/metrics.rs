@@ -296,6 +296,10 @@ impl Inner {
             "Bytes of records sent to followers in other racks",
             self.cross_rack_sent_bytes.clone(),
         );
+        self.register_background_work(registry);
+    }
+
+    fn register_background_work(&self, registry: &mut Registry) {
         registry.register(
             "strom_broker_scrubbed_bytes",
             "Bytes of complete segments that the scrub has read and found intact",

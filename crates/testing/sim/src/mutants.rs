@@ -170,7 +170,7 @@ pub const CLAIMS: &[Claim] = &[
     claim("overrated_replicas_stop", 200),
     claim("recoveries_take_newest_metadata", 50),
     claim("recoveries_need_promises", 50),
-    claim("recoveries_compare_logs", 300),
+    claim("recoveries_compare_logs", 1000),
     claim("cleaning_stays_below_high_watermark", 50),
     claim("cleaning_keeps_epoch_starts", 200),
     claim("tombstones_wait_for_replicas", 200),

@@ -12,14 +12,17 @@ use crate::features::STROM_VERSION;
 const PARTITIONS_PER_RECORD: usize = 128;
 
 impl Image {
-    /// The records that rebuild this image. Their order is always the same, and they are created lazily.
-    pub fn to_records(&self) -> impl Iterator<Item = v1::MetadataRecord> + '_ {
-        let cluster = (!self.cluster_id.is_empty()).then(|| {
+    fn cluster_record(&self) -> Option<Record> {
+        (!self.cluster_id.is_empty()).then(|| {
             Record::Cluster(v1::ClusterRecord {
                 cluster_id: self.cluster_id.to_string(),
                 recovered_after: self.recovered_after.get(),
             })
-        });
+        })
+    }
+
+    /// The records that rebuild this image. Their order is always the same, and they are created lazily.
+    pub fn to_records(&self) -> impl Iterator<Item = v1::MetadataRecord> + '_ {
         let producer_ids = (self.next_producer_id > 0).then(|| {
             Record::ProducerIds(v1::ProducerIdsRecord {
                 next_producer_id: self.next_producer_id,
@@ -62,7 +65,7 @@ impl Image {
             keys.iter()
                 .map(|(key, value)| config_record(resource, key, Some(value.clone())))
         });
-        cluster
+        self.cluster_record()
             .into_iter()
             .chain(features)
             .chain(producer_ids)

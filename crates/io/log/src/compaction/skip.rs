@@ -45,9 +45,9 @@ pub enum SkipError {
     UnknownMarkers(Offset),
 }
 
-struct Unthrottled;
+struct SkipControl;
 
-impl CompactionControl for Unthrottled {
+impl CompactionControl for SkipControl {
     fn proceed(&self, _: u64) -> bool {
         true
     }
@@ -77,7 +77,7 @@ pub fn skip_damage(log: &Log, plan: &SkipPlan) -> Result<(), SkipError> {
         .iter()
         .find(|source| source.base == base)
         .ok_or(SkipError::Busy)?;
-    let pass = Pass::new(log, &Unthrottled, generation, IO_BYTES);
+    let pass = Pass::new(log, &SkipControl, generation, IO_BYTES);
     let mut leftovers = TemporaryFiles { of: Some(log) };
     // These are read first, so that a transaction that is aborted meanwhile is not taken for a committed one.
     let undecided = open_transactions(&log.state.lock().producers);

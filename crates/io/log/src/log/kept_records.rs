@@ -4,11 +4,12 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use strom_types::Offset;
+use strom_locks::Mutex;
+use strom_types::{LeaderEpoch, Offset};
 
 use super::segment_copy::{check_room, copy_range};
 use super::shared::kept_epochs::KEPT_FOLDER;
-use super::{Log, LogFiles};
+use super::{Log, LogFiles, LogState};
 use crate::error::LogError;
 use crate::segment::{LogPosition, SegmentFile};
 use crate::storage::write_all_at;
@@ -25,35 +26,42 @@ pub(super) struct KeptRecords {
 }
 
 impl KeptRecords {
-    /// Saves the records from `offset` on, if they may be the only copies. No lock of the log is held during the copy:
-    /// the caller's turn to mutate keeps the segments in place.
+    /// Saves the records from `offset` on, if they may be the only copies.
     pub(super) fn save(log: &Log, offset: Offset) -> Result<(), LogError> {
-        let Some(kept) = Self::find(log, offset)? else {
+        let Some(epoch) = log.files.dir.kept_epochs.get(log.files.id) else {
             return Ok(());
         };
-        let folder = log.files.dir.path.join(KEPT_FOLDER);
-        let written = kept
-            .write(&log.files, &folder)
+        let io = log.io.lock();
+        let kept = Self::find(&log.files, &mut *log.opened()?, offset, epoch)?;
+        drop(io);
+        kept.map_or(Ok(()), |kept| kept.copy(&log.files, &log.state))
+    }
+
+    /// No lock of the log is held meanwhile: the caller's turn to mutate keeps the segments in place.
+    fn copy(&self, files: &LogFiles, state: &Mutex<LogState>) -> Result<(), LogError> {
+        let folder = files.dir.path.join(KEPT_FOLDER);
+        let written = self
+            .write(files, &folder)
             .map_err(|error| LogError::io("save records in", &folder, error));
         let lacks_room = written.as_ref().is_err_and(LogError::is_disk_full);
-        if lacks_room && !std::mem::replace(&mut log.state.lock().loans.lacks_room, true) {
-            tracing::error!(log = %kept.name, "a truncation waits for disk space to save records in kept-logs");
+        if lacks_room && !std::mem::replace(&mut state.lock().loans.lacks_room, true) {
+            tracing::error!(log = %self.name, "a truncation waits for disk space to save records in kept-logs");
         }
         written
     }
 
-    fn find(log: &Log, offset: Offset) -> Result<Option<Self>, LogError> {
-        let LogFiles { id, topic, dir, .. } = &log.files;
-        let Some(kept_epoch) = dir.kept_epochs.get(*id) else {
-            return Ok(None);
-        };
-        let _io = log.io.lock();
-        let mut state = log.opened()?;
+    fn find(
+        files: &LogFiles,
+        state: &mut LogState,
+        offset: Offset,
+        kept_epoch: LeaderEpoch,
+    ) -> Result<Option<Self>, LogError> {
+        let LogFiles { id, topic, .. } = files;
         let (offset, end) = (offset.max(state.offsets.start), state.offsets.end);
         if offset >= end || state.epochs.epoch_at(offset) > kept_epoch {
             return Ok(None);
         }
-        let (from, _) = log.files.truncation().position_of(&mut state, offset)?;
+        let (from, _) = files.truncation().position_of(state, offset)?;
         let segments = (state.segments.iter())
             .filter(|segment| segment.base_offset >= from.segment_base)
             .map(|segment| {

@@ -69,13 +69,11 @@ impl Log {
                 match due {
                     Ok(None) => return Ok(state.has_dead_segments()),
                     Ok(Some(start)) => {
-                        let checks = TimeIndexCheck::before(&state, start);
                         drop(state);
-                        if keep.ms.is_none() || checks.is_empty() {
-                            return Ok(true);
+                        if keep.ms.is_some() && TimeIndexCheck::run_all(&self.files, &self.state, start)? {
+                            continue;
                         }
-                        checks.iter().try_for_each(|check| check.run(self))?;
-                        continue;
+                        return Ok(true);
                     }
                     Err(unknown) => unknown,
                 }

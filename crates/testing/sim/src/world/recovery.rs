@@ -39,10 +39,21 @@ fn create(name: &str, id: TopicId) -> ControllerRequest {
             name: name.to_owned(),
             partitions: 1,
             replication_factor: 3,
+            // Otherwise, a broker that is lost with its disk can be the last replica in sync.
+            configs: [("min.insync.replicas".to_owned(), "2".to_owned())].into(),
             topic_id: topic_id_bytes(id),
             ..Default::default()
         }],
         validate_only: false,
+    })
+}
+
+fn delete(id: TopicId) -> ControllerRequest {
+    ControllerRequest::DeleteTopics(v1::DeleteTopicsRequest {
+        topics: vec![v1::TopicName {
+            name: String::new(),
+            topic_id: topic_id_bytes(id),
+        }],
     })
 }
 
@@ -77,13 +88,7 @@ impl World {
 
     /// Replaces a topic, and creates another one.
     fn change_topics(&mut self, ChangedTopics { old, new, lost }: ChangedTopics) -> Result<(), String> {
-        let delete = ControllerRequest::DeleteTopics(v1::DeleteTopicsRequest {
-            topics: vec![v1::TopicName {
-                name: String::new(),
-                topic_id: topic_id_bytes(old),
-            }],
-        });
-        self.repeat_until(&delete, |image| image.topic(old).is_none())?;
+        self.repeat_until(&delete(old), |image| image.topic(old).is_none())?;
         self.repeat_until(&create(RECREATED, new), |image| has(image, RECREATED, new))?;
         self.repeat_until(&create(LOST, lost), |image| has(image, LOST, lost))
     }

@@ -47,6 +47,8 @@ async fn api_versions_is_retried_with_version_0_for_an_old_server() {
         ApiKey::ApiVersions => {
             let mut old = api_versions();
             old.api_keys
+                .retain(|api| api.api_key != ApiKey::ListPartitionReassignments.as_i16());
+            old.api_keys
                 .iter_mut()
                 .filter(|api| api.api_key == 3)
                 .for_each(|api| api.max_version = 5);

@@ -1,13 +1,15 @@
 //! Executes a plan in rounds, so that only some partitions move at the same time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use strom_kafka_client::admin::cluster::describe_cluster;
 use strom_kafka_client::admin::reassignments::Reassignment;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_replica_planner::Move;
+use strom_tasks::Clock;
 use strom_types::ErrorCode;
+use strom_types::Mono;
 
 use super::Throttle;
 
@@ -27,12 +29,12 @@ struct OngoingMove {
 }
 
 /// Moves replicas in Kafka, and in Strom below feature level 10.
-#[derive(Default)]
 pub struct Rounds {
     throttle: Option<Throttle>,
     waiting: VecDeque<Move>,
     moving: BTreeMap<TopicPartition, OngoingMove>,
-    down_since: Option<(i32, Instant)>,
+    down_since: Option<(i32, Mono)>,
+    clock: Clock,
     /// Bytes of the completed moves.
     pub copied_bytes: u64,
     /// Why partitions could not be moved.
@@ -42,7 +44,15 @@ pub struct Rounds {
 impl Rounds {
     /// `rate` is in bytes per second, and applies until [`Rounds::end`].
     pub async fn begin(client: &Client, rate: Option<usize>) -> Result<Self, KafkaError> {
-        let mut rounds = Self::default();
+        let mut rounds = Rounds {
+            throttle: None,
+            waiting: VecDeque::new(),
+            moving: BTreeMap::new(),
+            down_since: None,
+            clock: Clock::system(),
+            copied_bytes: 0,
+            failures: Vec::new(),
+        };
         if let Some(rate) = rate {
             let brokers = describe_cluster(client).await?.brokers;
             let ids = brokers.iter().map(|broker| broker.broker_id).collect();
@@ -193,14 +203,12 @@ impl Rounds {
             .flat_map(|moving| &moving.to)
             .find(|id| !is_up(id))
             .copied();
-        let now = Instant::now();
+        let now = self.clock.mono();
         self.down_since = match (down, self.down_since) {
             (Some(id), Some((known, since))) if known == id => Some((id, since)),
             (down, _) => down.map(|id| (id, now)),
         };
-        let lost = self
-            .down_since
-            .filter(|(_, since)| now.duration_since(*since) > DOWN_MAX);
+        let lost = self.down_since.filter(|(_, since)| now.since(*since) > DOWN_MAX);
         Ok(lost.map(|(id, _)| id))
     }
 }

@@ -129,8 +129,9 @@ fn a_cancelled_move_pauses_balancing_and_is_not_repeated() {
 }
 
 #[test]
-fn a_broker_that_fails_every_few_minutes_is_named_and_causes_no_moves() {
+fn a_broker_that_catches_up_between_its_failures_is_named_and_causes_no_moves() {
     let mut cluster = with_an_empty_broker("full");
+    cluster.rate = 100 * GIB;
     for _ in 0..30 {
         cluster.set_up(2, false);
         cluster.run(2);

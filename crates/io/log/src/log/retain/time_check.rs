@@ -4,9 +4,10 @@
 use std::io;
 
 use bytes::Bytes;
+use strom_locks::Mutex;
 use strom_types::Offset;
 
-use super::super::{Log, LogFiles, LogState};
+use super::super::{LogFiles, LogState};
 use crate::batch_reader::BatchReader;
 use crate::error::LogError;
 use crate::segment::{NewestTimestamp, SegmentFile};
@@ -22,8 +23,18 @@ pub(super) struct TimeIndexCheck {
 }
 
 impl TimeIndexCheck {
-    /// The checks that are due before the log may start at `start`.
-    pub(super) fn before(state: &LogState, start: Offset) -> Vec<Self> {
+    /// Runs the checks that are due before the log may start at `start`. Returns whether there were any.
+    pub(super) fn run_all(
+        files: &LogFiles,
+        state: &Mutex<LogState>,
+        start: Offset,
+    ) -> Result<bool, LogError> {
+        let checks = Self::before(&state.lock(), start);
+        checks.iter().try_for_each(|check| check.run(files, state))?;
+        Ok(!checks.is_empty())
+    }
+
+    fn before(state: &LogState, start: Offset) -> Vec<Self> {
         let deleted = state
             .segments
             .iter()
@@ -46,20 +57,20 @@ impl TimeIndexCheck {
     }
 
     /// Reads from the disk, so the caller must not hold the `state` lock.
-    pub(super) fn run(&self, log: &Log) -> Result<(), LogError> {
+    fn run(&self, files: &LogFiles, state: &Mutex<LogState>) -> Result<(), LogError> {
         let base = self.base_offset;
-        let newest_ms = match self.read_newest(&log.files) {
+        let newest_ms = match self.read_newest(files) {
             // The segment was removed meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => self.indexed_ms,
-            read => read.map_err(|error| log.files.io_error("open", base, error))?,
+            read => read.map_err(|error| files.io_error("open", base, error))?,
         };
-        let mut state = log.state.lock();
+        let mut state = state.lock();
         if state.layout() == self.layout
             && let Some(segment) = state.segments.iter_mut().find(|s| s.base_offset == base)
         {
             segment.times_unchecked_from = None;
             if newest_ms > self.indexed_ms {
-                tracing::warn!(partition = %log.files.id, segment = base, "a time index lacks the newest records");
+                tracing::warn!(partition = %files.id, segment = base, "a time index lacks the newest records");
                 segment.unindexed_ms = Some(newest_ms);
             }
         }
