@@ -124,7 +124,11 @@ impl LogDir {
         };
         meta.keep_strays |= may_have_lost;
         meta.broker_epoch = Some(epoch);
-        let kept = if may_have_lost {
+        // A recovery that has not compared these logs may have elected shorter ones.
+        let has_missed_recovery = self
+            .metadata_position()
+            .is_some_and(|seen| seen.index.timeline().max(meta.promised_timeline) < epoch.timeline());
+        let kept = if may_have_lost || has_missed_recovery {
             self.keep_records()
         } else {
             Ok(())

@@ -58,7 +58,8 @@ impl KeptRecords {
     ) -> Result<Option<Self>, LogError> {
         let LogFiles { id, topic, .. } = files;
         let (offset, end) = (offset.max(state.offsets.start), state.offsets.end);
-        if offset >= end || state.epochs.epoch_at(offset) > kept_epoch {
+        // A log with a later epoch has followed a leader of the recovered cluster, which has all its records.
+        if offset >= end || state.epochs.epoch_at(end - 1) > kept_epoch {
             return Ok(None);
         }
         let (from, _) = files.truncation().position_of(state, offset)?;
