@@ -8,6 +8,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "errors",
         "metadata",
         "restore",
+        "trash",
         "mirror",
         "balancer",
         "health",

@@ -16,6 +16,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("BrokerControl/OffsetsForLeaderEpoch", &[Gateway]),
     ("BrokerControl/DeleteRecords", &[Gateway]),
     ("BrokerControl/SkipDamage", &[Gateway]),
+    ("BrokerControl/ListTrash", &[Gateway]),
     // Brokers call it before a restore, for the free space of the disks.
     ("BrokerControl/DescribeLogDirs", &[Broker, Gateway]),
     ("BrokerControl/AlterReplicaLogDirs", &[Gateway]),
@@ -106,6 +107,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("BrokerGroupProgress/DescribeGroupProgress", &[Gateway]),
     ("Controller/UpdateFeatures", &[Gateway]),
     ("Controller/RestoreTopic", &[Gateway]),
+    ("Controller/PurgeTrash", &[Gateway]),
     ("Controller/AlterMirror", &[Gateway]),
     ("BrokerMirrors/DescribeMirror", &[Gateway]),
     ("Security/CreateAcls", &[Gateway]),

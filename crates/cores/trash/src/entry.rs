@@ -1,0 +1,39 @@
+//! An entry of the trash: the records that one deletion has removed from one log.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs};
+
+pub use strom_proto::v1::TrashReason as Reason;
+
+/// Unique among the log directories of a broker, and never 0. In one directory, later entries have higher ids.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct EntryId(pub u64);
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TrashEntry {
+    pub id: EntryId,
+    pub partition: TopicIdPartition,
+    pub topic: Arc<str>,
+    pub reason: Reason,
+    /// The deleted offsets that can still be read. The last ones may be in a segment that the log still has, or that a
+    /// later entry has.
+    pub offsets: Range<Offset>,
+    /// Where `offsets` began, before segments were evicted.
+    pub original_start: Offset,
+    /// The end of the log at the deletion.
+    pub log_end: Offset,
+    /// No record has a higher leader epoch.
+    pub last_epoch: LeaderEpoch,
+    /// Size of the entry's own files.
+    pub bytes: u64,
+    /// Only for operators. No decision depends on the wall clock.
+    pub deleted_at: WallMs,
+    /// The uptime of the trash at the deletion. It is the sum of all times in which the log directory was open.
+    pub deleted_uptime_ms: u64,
+    /// `strom.trash.retention.ms` at the deletion.
+    pub retention_ms: u64,
+    /// The topic's retention or cleanup policy had just changed, so the entry never becomes routine.
+    pub follows_config_change: bool,
+}
