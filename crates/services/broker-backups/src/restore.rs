@@ -17,6 +17,7 @@ mod placement;
 mod remote_segments;
 mod sources;
 mod topic_search;
+mod trash_objects;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -157,7 +157,7 @@ impl LogFilling {
     }
 
     /// Appends and removes the parts. With gaps, the log may have their first offsets already.
-    async fn append_parts(&self, parts: &mut Vec<StoredRecords>) -> Result<(), RestoreError> {
+    pub(super) async fn append_parts(&self, parts: &mut Vec<StoredRecords>) -> Result<(), RestoreError> {
         let mut new = joined(parts);
         parts.clear();
         if self.skips_damage {
@@ -211,7 +211,7 @@ impl LogFilling {
         self.log.latest_epoch().max(LeaderEpoch(0))
     }
 
-    async fn begin_at(&self, remote: RemoteEnd) -> Result<Offset, RestoreError> {
+    pub(super) async fn begin_at(&self, remote: RemoteEnd) -> Result<Offset, RestoreError> {
         self.mutate(Mutation::RestartAt(remote.offset)).await?;
         let log = self.log.clone();
         let adopt = move || log.tiered().adopt_producers(&remote.producers);
@@ -224,7 +224,7 @@ impl LogFilling {
         }
     }
 
-    async fn append(&self, read: StoredRecords) -> Result<(), RestoreError> {
+    pub(super) async fn append(&self, read: StoredRecords) -> Result<(), RestoreError> {
         // The first batch may begin before the log start. It begins later if records are missing.
         self.begin_after(read.base_offset.min(self.log_start)).await?;
         let all = match self.is_other_topic {
@@ -246,7 +246,7 @@ impl LogFilling {
     }
 
     /// Lets an empty log begin at this offset or later.
-    async fn begin_after(&self, offset: Offset) -> Result<(), LogError> {
+    pub(super) async fn begin_after(&self, offset: Offset) -> Result<(), LogError> {
         let extent = self.log.extent();
         match extent.start == extent.end && extent.end < offset {
             true => self.mutate(Mutation::RestartAt(offset)).await,
@@ -256,7 +256,7 @@ impl LogFilling {
 
     /// Offsets never move back, so the log must not end earlier than it did, also if its last records are missing or
     /// were removed by compaction.
-    async fn extend_to(&self, log_end: Offset) -> Result<(), RestoreError> {
+    pub(super) async fn extend_to(&self, log_end: Offset) -> Result<(), RestoreError> {
         self.begin_after(self.log_start).await?;
         while let length @ 1.. = log_end - self.log.log_end_offset() {
             let last_offset_delta = i32::try_from(length - 1).unwrap_or(i32::MAX);
@@ -287,7 +287,7 @@ impl LogFilling {
         Ok(())
     }
 
-    async fn mutate(&self, mutation: Mutation) -> Result<(), LogError> {
+    pub(super) async fn mutate(&self, mutation: Mutation) -> Result<(), LogError> {
         let log = self.log.clone();
         join(spawn_blocking(move || log.mutate(mutation))).await.map(drop)
     }
