@@ -17,5 +17,6 @@ pub mod share_groups;
 pub mod share_state;
 pub mod topic_changes;
 pub mod transactions;
+pub mod trash;
 pub mod units;
 pub mod users;

@@ -23,6 +23,8 @@ pub(crate) fn may_repeat(key: ApiKey) -> bool {
             | ApiKey::DescribeMoves
             | ApiKey::DescribeQuorum
             | ApiKey::DescribeSchemaRegistry
+            | ApiKey::DescribeTrash
+            | ApiKey::DescribeTrashRetention
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeTopicPartitions
             | ApiKey::ListPartitionReassignments
