@@ -13,6 +13,7 @@ mod human_units;
 mod identity;
 mod ids;
 mod mirror_producers;
+mod mutant;
 mod plural;
 mod producer_order;
 mod rules;
@@ -37,6 +38,7 @@ pub use identity::{Identity, Role, UnknownIdentity};
 pub use ids::{
     BrokerId, DirectoryIndex, NodeId, ProducerEpoch, ProducerId, TopicId, TopicIdPartition, kafka_uuid,
 };
+pub use mutant::Mutant;
 pub use plural::quantity;
 pub use producer_order::{AdmittedBatch, FailedBatch, ProducerBatch, ProducerOrder, leaves_gap};
 pub use time::{Mono, WallMs};

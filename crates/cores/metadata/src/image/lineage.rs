@@ -2,7 +2,7 @@
 
 use imbl::Vector;
 use strom_proto::v1;
-use strom_types::{MetadataOffset, MetadataPosition};
+use strom_types::{MetadataOffset, MetadataPosition, Mutant};
 
 /// Earlier leaderships are forgotten.
 const LEADERSHIPS_MAX: usize = 1_000;
@@ -35,6 +35,7 @@ impl Lineage {
     /// Whether this history has the entry, or may have forgotten it. Unlike the active controller's, it may be outdated.
     pub fn includes(&self, seen: MetadataPosition) -> bool {
         self.last.is_some_and(|last| seen.index <= last.index) && !self.lacks(seen)
+            || Mutant::NoLineage.is_active()
     }
 
     /// Whether there are entries, and this history is known to have all of them.
@@ -52,7 +53,10 @@ impl Lineage {
         // The entry may be newer than this image, but the active controller has written it.
         let is_former = self.last.is_some_and(|last| last.leadership != seen.leadership);
         let includes = |end: &MetadataPosition| end.leadership == seen.leadership && seen.index <= end.index;
-        is_former && self.reaches(seen) && !self.former.iter().rev().any(includes)
+        is_former
+            && self.reaches(seen)
+            && !self.former.iter().rev().any(includes)
+            && !Mutant::NoLineage.is_active()
     }
 
     /// A leadership begins at `index`. If it is the first one, nodes may have seen earlier entries, unless the cluster
