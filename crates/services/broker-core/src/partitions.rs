@@ -237,7 +237,7 @@ impl Partitions {
         let topic = image
             .topic(key.topic_id)
             .map_or_else(|| Arc::from(""), |topic| topic.name.clone());
-        let Some(dir) = self.home(key, state) else {
+        let Some(dir) = self.checked_home(image, key, state) else {
             debug!(%topic, partition = key.partition, "a replica's log directory is offline");
             return;
         };

@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use strom_types::TopicIdPartition;
+use strom_types::{Offset, TopicIdPartition};
 
 use super::LogDir;
 use crate::durable_offsets::DurableOffsetMarks;
@@ -22,7 +22,12 @@ impl LogDir {
 
     /// Whether records of the log became durable in this directory. That is not so for a log that was moved here by hand.
     pub fn has_flushed(&self, id: TopicIdPartition) -> bool {
-        self.shared.durable_offsets.end_of(id).is_some_and(|end| end > 0)
+        self.flushed_end(id) > 0
+    }
+
+    /// The offset up to which the log is known to be durable here. It need not be open.
+    pub fn flushed_end(&self, id: TopicIdPartition) -> Offset {
+        self.shared.durable_offsets.end_of(id).unwrap_or(0)
     }
 
     /// All logs that are [missing](Self::is_missing).

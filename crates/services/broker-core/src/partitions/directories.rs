@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use strom_log::LogDir;
-use strom_metadata::PartitionState;
+use strom_log::{Log, LogDir, LogError};
+use strom_metadata::{Image, PartitionState};
 use strom_replication::Event;
 use strom_types::TopicIdPartition;
 use tracing::warn;
@@ -52,6 +52,31 @@ impl Partitions {
         }
     }
 
+    /// Like [`home`](Self::home), for a replica that is about to be opened. After a move, one wrong file can point to the
+    /// old log. So a log that another directory continues is set aside first.
+    pub(super) fn checked_home(
+        &self,
+        image: &Image,
+        key: TopicIdPartition,
+        state: &PartitionState,
+    ) -> Option<&Arc<LogDir>> {
+        let (home, assigned) = (self.home(key, state)?, self.assigned_dir(state)?);
+        let open = |dir: &LogDir| {
+            let topic = image.topic(key.topic_id).map_or("", |topic| &*topic.name);
+            let config = self.topic_config(image, key.topic_id);
+            dir.log(key, topic, self.log_config(image, &config))
+        };
+        let is_partial = state.started_empty.contains(&self.config.broker_id);
+        if !is_partial && is_continued(key, home, assigned, self.dirs.online(), open) {
+            warn!(partition = %key, path = %home.path().display(), "a log is outdated, since another log directory continues it");
+            home.set_aside(&[key], self.stray_delay(image))
+                .inspect_err(|error| warn!(partition = %key, %error, "cannot set an outdated log aside"))
+                .ok()?;
+            return self.home(key, state);
+        }
+        Some(home)
+    }
+
     /// Takes the replicas in a failed directory out of service, and triggers a heartbeat that reports the directory.
     pub(crate) fn directory_failed(&self, dir: &Path) {
         self.context.damaged_logs().report_now();
@@ -63,6 +88,37 @@ impl Partitions {
             .iter()
             .for_each(|partition| partition.step(Event::LogFailed));
     }
+}
+
+/// Whether one of `dirs` has the log in `home` with later records. A copy counts once the metadata assigns its directory.
+fn is_continued<'a>(
+    key: TopicIdPartition,
+    home: &LogDir,
+    assigned: &LogDir,
+    mut dirs: impl Iterator<Item = &'a Arc<LogDir>>,
+    open: impl Fn(&LogDir) -> Result<Arc<Log>, LogError>,
+) -> bool {
+    let is_intact = |dir: &LogDir| dir.holds(key) && !dir.damaged().is_marked(key);
+    let continues = |other: &LogDir| -> Result<bool, LogError> {
+        let (old, new) = (open(home)?, open(other)?);
+        let (epoch, end) = (old.latest_epoch(), old.log_end_offset());
+        // Offsets alone prove nothing, because a truncation lets other records reuse them.
+        let shared = new.end_offset_for_epoch(epoch)?;
+        Ok(old.quarantined().is_none()
+            && new.log_start_offset() >= old.log_start_offset()
+            && shared.is_some_and(|(found, until)| found == epoch && until >= end))
+    };
+    dirs.any(|other| {
+        other.index() != home.index()
+            && (other.index() == assigned.index()
+                || home.index() == assigned.index() && other.future_source(key).is_none())
+            && is_intact(other)
+            && is_intact(home)
+            && home.future_source(key).is_none()
+            && home.has_flushed(key)
+            && other.flushed_end(key) > home.flushed_end(key)
+            && continues(other).unwrap_or(false)
+    })
 }
 
 #[cfg(test)]

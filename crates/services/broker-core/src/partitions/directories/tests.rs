@@ -224,6 +224,46 @@ fn a_copy_whose_source_was_deleted_is_the_log() {
 }
 
 #[test]
+fn the_old_log_of_a_move_does_not_replace_its_continuation() {
+    // The list of copies is outdated, or the directories have swapped their identities.
+    for (is_listed, assigned) in [(true, 1), (false, 0)] {
+        let disks = used_disks();
+        let life = copied_to_second_disk(&disks);
+        let (partition, to) = (life.partitions.get(key(0)).unwrap(), &life.dirs.all()[1]);
+        let mut copy = FutureLog::new(life.partitions.future_log(&partition, to).unwrap());
+        copy_all(&mut copy, &partition);
+        assert_eq!(partition.switch_log(&mut copy).unwrap(), MoveState::Complete);
+        life.append(0);
+        life.flush();
+        if !is_listed {
+            to.end_future(key(0)).unwrap();
+        }
+        let disks = disks.map(|disk| disk.after_kill());
+        let mut life = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 30);
+        life.apply_image(image(30, &[assigned, 1]));
+        assert_eq!(life.location(0), Some((path(1), 2)));
+    }
+}
+
+#[test]
+fn a_longer_log_that_has_diverged_does_not_replace_the_assigned_one() {
+    let disks = used_disks();
+    let life = copied_to_second_disk(&disks);
+    let (partition, to) = (life.partitions.get(key(0)).unwrap(), &life.dirs.all()[1]);
+    (0..3).for_each(|_| life.append(0));
+    life.flush();
+    let mut copy = FutureLog::new(life.partitions.future_log(&partition, to).unwrap());
+    copy_all(&mut copy, &partition);
+    to.end_future(key(0)).unwrap();
+    partition.log().mutate(Mutation::TruncateTo(1)).unwrap();
+    append_in(&partition, LeaderEpoch(2));
+    life.flush();
+    let open = |dir: &LogDir| Ok(dir.get(key(0)).unwrap());
+    let home = &life.dirs.all()[0];
+    assert!(!super::is_continued(key(0), home, home, life.dirs.online(), open));
+}
+
+#[test]
 fn the_old_log_of_a_move_does_not_stand_in_for_a_missing_one() {
     let disks = used_disks();
     let life = copied_to_second_disk(&disks);
