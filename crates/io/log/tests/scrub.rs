@@ -186,3 +186,13 @@ fn damaged_indexes_of_complete_segments_are_rewritten() {
         }
     }
 }
+
+#[test]
+fn a_segment_that_vanishes_from_an_open_log_is_damage() {
+    let disk = prepared(true);
+    let (dir, _) = on(&disk, manual());
+    dir.log(id(0), "t", small()).unwrap().preload().unwrap();
+    disk.remove_file(&segments(&disk, 0)[0].0).unwrap();
+    let damage = next(&mut Scrubber::new(dir, WallMs(1_000))).damage;
+    assert!(matches!(damage, Some((_, LogError::Corrupt { .. }))));
+}

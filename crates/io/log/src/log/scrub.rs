@@ -163,14 +163,25 @@ impl SegmentScrub {
             }
         };
         let path = SegmentFile::Log.path(&log.files.path, segment.base_offset);
-        let opened = || {
+        let opened = || -> io::Result<_> {
             let size = match segment.size {
                 Some(size) => size,
                 None => log.files.dir.storage.open(&path, false)?.size()?,
             };
             Ok((log.files.dir.storage.open_uncached(&path)?, size))
         };
-        let (file, size) = opened().map_err(|error| LogError::io("open", &path, error))?;
+        let (file, size) = opened().or_else(|_| {
+            // Retention and compaction remove files under this lock.
+            let _io = log.lock_io();
+            let now = log.state.lock().closed_segment(from);
+            let is_needed = matches!(now, NextSegment::Segment(now) if now == segment);
+            opened().map_err(|error| match error.kind() {
+                io::ErrorKind::NotFound if is_needed => {
+                    log.files.corrupt(segment.base_offset, "a segment is missing")
+                }
+                _ => LogError::io("open", &path, error),
+            })
+        })?;
         Ok(Some(SegmentScrub {
             indexes: Some(IndexCheck::new(
                 &log.files,
