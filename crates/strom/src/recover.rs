@@ -1,10 +1,10 @@
 //! `strom controller recover`: begins a recovery on the disk of a stopped controller.
 
-use std::fs;
 use std::io::{self, BufRead, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
+use strom_log::MetadataFile;
 use strom_node::SurvivingController;
 
 use crate::args::RecoverArgs;
@@ -78,10 +78,7 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
 
 /// `None` unless a broker in the same directory has a copy of the metadata.
 fn cluster_id_of_broker(data_dir: &Path) -> Option<String> {
-    let dir = Some(data_dir.join("broker")).filter(|dir| dir.join("cluster-metadata").exists())?;
-    let text = fs::read_to_string(dir.join("meta.properties")).ok()?;
-    text.lines()
-        .find_map(|line| Some(line.strip_prefix("cluster.id=")?.trim().to_owned()))
+    MetadataFile::peek_cluster_id(&data_dir.join("broker"))
 }
 
 fn recover_empty(args: &RecoverArgs, dir: &Path, cluster_id: &str) -> ExitCode {

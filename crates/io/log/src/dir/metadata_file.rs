@@ -1,12 +1,13 @@
 //! The file with the broker's copy of the cluster's metadata: a snapshot, and the entries that follow it.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use strom_types::{MetadataOffset, MetadataPosition};
 
 use super::LogDir;
+use super::meta::MetaProperties;
 use crate::error::LogError;
 use crate::storage::{read_file, remove_file_if_exists, write_all_at};
 
@@ -34,6 +35,12 @@ impl LogDir {
 }
 
 impl MetadataFile<'_> {
+    /// The cluster of a log directory that has this file. It does not take the directory's lock.
+    pub fn peek_cluster_id(dir: &Path) -> Option<String> {
+        let meta = MetaProperties::peek(dir).ok()??;
+        meta.cluster_id.filter(|_| dir.join(FILE).exists())
+    }
+
     /// The frames before the first damaged one. The file of another cluster has none.
     pub fn read(&self) -> Result<Vec<MetadataFrame>, LogError> {
         let path = self.path();
