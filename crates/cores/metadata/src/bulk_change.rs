@@ -30,7 +30,7 @@ pub(crate) enum BrokerExit {
 impl BrokerExit {
     /// Whether the replica may lack committed records. After a crash that is so for page-cache topics only. A sole
     /// replica stays eligible anyway, because no better one exists.
-    fn is_unclean(self, page_cache: bool, state: &PartitionState) -> bool {
+    pub(crate) fn is_unclean(self, page_cache: bool, state: &PartitionState) -> bool {
         match self {
             BrokerExit::DiskKept => false,
             BrokerExit::Crashed => page_cache && state.settled_replicas().count() > 1,

@@ -1,6 +1,6 @@
 //! Plans the recovery of a cluster whose controllers have lost their majority or their metadata.
 //!
-//! A [`Survey`] of the surviving nodes shows who has the newest metadata. [`plan`] turns that into the first snapshot of a
+//! A [`Survey`] of the surviving nodes shows which has the newest metadata. [`plan`] turns that into the first snapshot of a
 //! new timeline. The snapshot may be used only if the survey began after all surveyed nodes had promised that timeline.
 
 mod leaders;
@@ -130,7 +130,7 @@ pub fn plan(
     Ok((plan, FirstSnapshot { image, generation }))
 }
 
-/// Whether an operator who has confirmed one plan has also agreed to every loss of a later one.
+/// Whether the confirmation of one plan also covers every loss of a later one.
 pub fn is_confirmed(plan: &v1::RecoveryPlan, confirmed: &v1::RecoveryPlan) -> bool {
     fn risks(plan: &v1::RecoveryPlan) -> BTreeSet<(&str, i32, i32)> {
         let risks = plan.risks.iter();

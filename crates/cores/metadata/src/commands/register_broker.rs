@@ -131,12 +131,10 @@ fn lost_entry(seen_by: BrokerId, index: MetadataOffset) -> CommandError {
     )
 }
 
-/// The directories that are behind a position which they had stored. They are old copies, and lack records.
 fn outdated_directories(image: &Image, new: &BrokerImage, stored: &DirectoryPositions) -> Vec<LogDirectory> {
-    let index = |positions: &DirectoryPositions, id| positions.0.get(id).map(|position| position.index);
     let reported = &image.safeguards.directory_positions;
     let online = new.directories.iter().filter(|dir| dir.online);
-    let outdated = online.filter(|dir| index(stored, &dir.id) < index(reported, &dir.id));
+    let outdated = online.filter(|dir| stored.is_behind(reported, dir.id));
     outdated.copied().collect()
 }
 

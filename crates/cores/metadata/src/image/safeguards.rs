@@ -43,6 +43,12 @@ impl DirectoryPositions {
         directories.iter().map(parse).collect::<Result<_, _>>().map(Self)
     }
 
+    /// Whether the directory is behind the position that it had `reported`. It is then an old copy, and lacks records.
+    pub(crate) fn is_behind(&self, reported: &Self, directory: Uuid) -> bool {
+        let index = |positions: &Self| positions.0.get(&directory).map(|position| position.index);
+        index(self) < index(reported)
+    }
+
     pub(crate) fn to_record(&self) -> Record {
         let directories = self.0.iter().map(|(id, position)| v1::DirectoryPosition {
             directory_id: uuid_bytes(id),

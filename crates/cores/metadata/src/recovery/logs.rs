@@ -8,7 +8,8 @@ use strom_types::{BrokerId, DirectoryIndex, TopicId, TopicIdPartition};
 use uuid::Uuid;
 
 use super::survey::{Survey, SurveyedBroker};
-use crate::image::{DirectoryPositions, Image};
+use crate::bulk_change::BrokerExit;
+use crate::image::Image;
 use crate::log_comparison::best_log;
 
 #[derive(Clone, Copy, Debug)]
@@ -70,10 +71,9 @@ impl SurvivingLogs {
                 self.unknown_names
                     .extend(name.map(|name| (key.topic_id, name.clone())));
             }
-            // As at a registration, an only replica stays eligible, because no better one exists.
+            let is_page_cache = newest.is_page_cache_topic(key.topic_id);
             let has_lost_page_cache = may_have_crashed
-                && newest.is_page_cache_topic(key.topic_id)
-                && state.is_some_and(|state| state.settled_replicas().count() > 1);
+                && state.is_some_and(|state| BrokerExit::Crashed.is_unclean(is_page_cache, state));
             let log = SurvivingLog {
                 broker: BrokerId(broker.reply.broker_id),
                 directory,
@@ -104,8 +104,7 @@ pub(super) fn best_of(logs: impl IntoIterator<Item = SurvivingLog>) -> Option<Su
 /// Whether the directory is the registered one, and no old copy of it.
 fn is_current(newest: &Image, broker: &SurveyedBroker, dir: &v1::DirectoryLogs) -> bool {
     let id = Uuid::from_slice(&dir.directory_id).unwrap_or_default();
-    let index = |positions: &DirectoryPositions| positions.0.get(&id).map(|position| position.index);
     let registered = newest.broker(BrokerId(broker.reply.broker_id));
     registered.is_some_and(|it| it.directories.iter().any(|dir| dir.id == id))
-        && index(&broker.positions) >= index(&newest.safeguards.directory_positions)
+        && !broker.positions.is_behind(&newest.safeguards.directory_positions, id)
 }

@@ -1,4 +1,4 @@
-//! What the surviving nodes have answered, and who of them has the newest metadata.
+//! What the surviving nodes have answered, and which of them has the newest metadata.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,7 +17,7 @@ pub fn summary(image: &Image) -> v1::MetadataSummary {
     }
 }
 
-/// Who has a copy of the metadata.
+/// Where a copy of the metadata is stored.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum MetadataSource {
     /// It is less complete than the other copies, so it must be newer to be chosen.
