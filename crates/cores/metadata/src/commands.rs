@@ -372,7 +372,7 @@ fn dispatch(
         Command::CompleteRestore(request) => {
             restored_partitions::complete_restore(builder, context, &request)
         }
-        Command::AlterSafeMode(request) => safe_mode::alter(builder, context, request),
+        Command::AlterSafeMode(request) => safe_mode::alter(builder, request),
         Command::CheckPosition(broker, seen) => safe_mode::check_position(builder, broker, seen),
         Command::VoteOnSettings(vote) => setting_votes::vote(builder, context, &vote),
     }

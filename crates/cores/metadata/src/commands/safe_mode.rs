@@ -5,15 +5,13 @@ use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::safe_mode::Cause;
 use strom_types::{BrokerId, ErrorCode, MetadataPosition};
 
-use super::{Command, CommandError, Context, Reply, broken, refuse, require_level};
+use super::{Command, CommandError, Reply, broken, refuse, require_level};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::bulk_change::Event;
 use crate::features::SAFE_MODE_LEVEL;
 use crate::image::Image;
 
 pub(super) fn alter(
     builder: &mut MetadataBatchBuilder,
-    context: &Context<'_>,
     request: v1::AlterSafeModeRequest,
 ) -> Result<Reply, CommandError> {
     require_level(&builder.image, "Safe mode needs", SAFE_MODE_LEVEL)?;
@@ -21,8 +19,6 @@ pub(super) fn alter(
         begin(builder, Cause::Operator)?;
     } else if builder.image.safeguards.is_safe_mode() {
         set(builder, None)?;
-        let elected = context.bulk_change(builder, Event::LeaderlessElection, None);
-        elected.map_err(|error| broken(&error))?;
     }
     Ok(Reply::Change(v1::ChangeReply::default()))
 }

@@ -96,6 +96,5 @@ pub(super) fn count(
     let before = image.clone();
     builder.push(Record::ClusterSettings(record))?;
     topic_history::record(builder, context, &before, None)?;
-    context.bulk_change(builder, Event::MinIsrChanged, None)?;
-    context.bulk_change(builder, Event::LeaderlessElection, None)
+    context.bulk_change(builder, Event::MinIsrChanged, None)
 }
