@@ -269,6 +269,19 @@ fn allowing_unclean_elections_elects_at_once() {
 }
 
 #[test]
+fn a_key_that_only_controllers_read_is_refused_for_one_broker() {
+    let mut world = World::with_active(&[1]);
+    for (key, value) in [
+        ("unclean.leader.election.enable", "true"),
+        ("strom.backup.interval.ms", "1000"),
+    ] {
+        let set = [(key, Kind::Set, Some(value))];
+        let codes = ["1", ""].map(|name| alter(&mut world, Type::Broker, name, &set));
+        assert_eq!(codes, [ErrorCode::InvalidConfig, ErrorCode::None], "{key}");
+    }
+}
+
+#[test]
 fn every_kind_of_resource_is_stored() {
     let mut world = World::with_active(&[1]);
     let set = |key, value| [(key, Kind::Set, Some(value))];
