@@ -54,6 +54,7 @@ pub(super) async fn run(args: &SkipDamageArgs, client: &Client, output: &mut Out
         return output.show(&lost);
     }
     output.show_as_note(&lost);
+    output.note("If the topic is compacted, a key that these records deleted or changed may return with its old value.");
     let name = format!("{}-{}", args.topic, args.partition);
     output.confirm(
         &format!("to give up the records at these offsets of {name}"),
