@@ -4,6 +4,7 @@
 //! messages and proposals.
 
 mod error;
+mod lost_entries;
 mod members;
 mod message_check;
 mod new_quorum;
@@ -32,6 +33,7 @@ use crate::store::{Store, StoreError, read_snapshot};
 
 pub use error::{DriverError, OpenError, SnapshotRejected};
 pub(crate) use error::{apply, panic_text, restore};
+use lost_entries::VoteFloor;
 pub use members::{MemberChange, MemberChangeError};
 use message_check::{DropReason, ReceiverState, check_message};
 pub use new_quorum::NewQuorum;
@@ -74,6 +76,7 @@ pub struct Driver<S, St: Store> {
     /// The index from which the current members are in force.
     members_since: u64,
     is_suspended: bool,
+    vote_floor: VoteFloor,
     now: u64,
     applied: u64,
     applied_term: u64,
@@ -123,6 +126,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
             members_changed: false,
             members_since: meta.index,
             is_suspended: false,
+            vote_floor: VoteFloor::default(),
             now: 0,
             applied: meta.index,
             applied_term: 0,
@@ -192,7 +196,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
         Ok(())
     }
 
-    fn step_message(&mut self, from: RaftId, message: Message) {
+    fn step_message(&mut self, from: RaftId, mut message: Message) {
         let receiver = ReceiverState {
             me: self.id.get(),
             peer: from.get(),
@@ -202,6 +206,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
             last_index: self.raw.raft.raft_log.last_index(),
         };
         match check_message(&message, &receiver) {
+            Ok(()) if self.vote_floor.bars(&message) => {}
             Ok(()) => {
                 // A member that campaigns against this leader does not hear it, and so stores nothing.
                 if !(receiver.is_leader && message.get_msg_type() == MessageType::MsgRequestPreVote) {
@@ -212,11 +217,17 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
                     // repeats it as soon as it knows the leader.
                     return;
                 }
+                self.discount_lost_entries(&mut message);
                 // raft-rs rejects only stale responses and unknown peers, which are harmless.
                 let _ = self.raw.step(message);
                 self.set_election_timeout();
             }
-            Err(reason) => self.drop_message(reason),
+            Err(reason) => {
+                self.drop_message(reason);
+                if reason == DropReason::CommitOutOfRange {
+                    self.report_lost_entries(message);
+                }
+            }
         }
     }
 

@@ -147,7 +147,7 @@ impl<S: StateMachine, St: Store> Driver<S, St> {
     fn send(&mut self, messages: Vec<Message>, out: &mut impl Outbox, unsent: &mut Vec<RaftId>) {
         let mut by_peer: Vec<(RaftId, Vec<Bytes>)> = Vec::new();
         for message in messages {
-            let Some(to) = RaftId::from_raft(message.to) else {
+            let Some(to) = RaftId::from_raft(message.to).filter(|_| !self.vote_floor.bars(&message)) else {
                 continue;
             };
             if message.get_msg_type() == MessageType::MsgSnapshot {

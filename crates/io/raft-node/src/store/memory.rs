@@ -90,6 +90,14 @@ impl MemoryDisk {
         })))
     }
 
+    /// A snapshot of the disk, with the synced writes.
+    pub fn copy(&self) -> Self {
+        MemoryDisk(Arc::new(Mutex::new(Disk {
+            durable: self.0.lock().durable.clone(),
+            ..Disk::default()
+        })))
+    }
+
     /// Number of writes since the last sync.
     pub fn unsynced(&self) -> usize {
         self.0.lock().unsynced.len()

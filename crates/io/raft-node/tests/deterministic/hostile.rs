@@ -254,6 +254,35 @@ fn a_follower_does_not_pass_on_the_reads_of_others() {
     assert_eq!(senders.0, [(1, 1)], "only its own read");
 }
 
+#[test]
+fn a_member_that_has_lost_entries_votes_only_for_a_log_that_has_them() {
+    let mut driver = victim();
+    let mut heartbeat = message(MessageType::MsgHeartbeat, 2, 2);
+    heartbeat.commit = 9;
+    send(&mut driver, &heartbeat);
+    let mut senders = Senders::default();
+    for _ in 0..50 {
+        driver.tick().unwrap();
+        driver.on_ready(&mut senders).unwrap();
+    }
+    assert!(senders.0.is_empty(), "it requests no votes");
+    for (index, vote) in [(8, None), (9, Some(NodeId(2)))] {
+        let mut request = message(MessageType::MsgRequestVote, 3, 3);
+        (request.log_term, request.index) = (2, index);
+        send(&mut driver, &request);
+        assert_eq!(driver.describe().vote, vote);
+    }
+}
+
+#[test]
+fn a_heartbeat_commits_no_entry_that_its_leader_may_have_replaced() {
+    let mut driver = victim();
+    let mut heartbeat = message(MessageType::MsgHeartbeat, 3, 3);
+    heartbeat.commit = 4;
+    send(&mut driver, &heartbeat);
+    assert_eq!((driver.status().term, driver.status().commit), (3, 3));
+}
+
 /// A small number, or one that is far out of range.
 fn odd(random: &mut Random) -> u64 {
     match random.below(10) {

@@ -46,6 +46,29 @@ fn a_killed_leader_is_replaced_and_rejoins() {
 }
 
 #[test]
+fn a_member_with_an_old_copy_of_its_disk_catches_up_with_an_idle_leader() {
+    // With entries, and with a snapshot.
+    for lost in [5, 100] {
+        let mut world = calm(3);
+        propose_many(&mut world, 5);
+        let leader = world.leader().unwrap();
+        let member = (leader + 1) % 3;
+        let old = world.disk(member).copy();
+        propose_many(&mut world, lost);
+        (0..50).for_each(|_| world.step());
+        let before = world.node(leader).unwrap().status();
+        world.crash(member);
+        *world.disk(member) = old;
+        world.start(member, u64::MAX);
+        world.until(200, "the lost entries", |world| {
+            world.node(member).unwrap().status().applied == before.applied
+        });
+        assert_eq!(world.node(leader).unwrap().status(), before);
+        world.converge();
+    }
+}
+
+#[test]
 fn a_lagging_member_catches_up_by_snapshot() {
     let mut world = calm(3);
     let behind = (world.leader().unwrap() + 1) % 3;

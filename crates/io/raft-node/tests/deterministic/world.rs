@@ -207,6 +207,10 @@ impl World {
         self.machines[at].storage = StorageId::from_u128(u128::from(self.random.next_u64()) << 64);
     }
 
+    pub(crate) fn disk(&mut self, at: usize) -> &mut MemoryDisk {
+        &mut self.machines[at].disk
+    }
+
     fn size(&self) -> usize {
         self.machines.len()
     }
