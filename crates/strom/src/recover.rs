@@ -4,8 +4,7 @@ use std::io::{self, BufRead, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-use strom_log::MetadataFile;
-use strom_node::SurvivingController;
+use strom_node::{MetadataFile, SurvivingController};
 
 use crate::args::RecoverArgs;
 

@@ -19,3 +19,4 @@ pub use app::{App, Environment, SERVICES};
 pub use error::BrokerError;
 pub use recovery::BrokerRecovery;
 pub use strom_broker_core::config::BrokerConfig;
+pub use strom_log::MetadataFile;
