@@ -191,8 +191,11 @@ fn damaged_indexes_of_complete_segments_are_rewritten() {
 fn a_segment_that_vanishes_from_an_open_log_is_damage() {
     let disk = prepared(true);
     let (dir, _) = on(&disk, manual());
-    dir.log(id(0), "t", small()).unwrap().preload().unwrap();
+    let log = dir.log(id(0), "t", small()).unwrap();
+    log.preload().unwrap();
     disk.remove_file(&segments(&disk, 0)[0].0).unwrap();
-    let damage = next(&mut Scrubber::new(dir, WallMs(1_000))).damage;
+    let damage = next(&mut Scrubber::new(dir.clone(), WallMs(1_000))).damage;
     assert!(matches!(damage, Some((_, LogError::Corrupt { .. }))));
+    let ranges = log.repair().find_damage(0).unwrap();
+    assert_eq!(ranges[0].offsets, ranges[0].segment);
 }

@@ -125,6 +125,32 @@ impl LogRepair<'_> {
     /// Reads the whole segment with this offset from the disk. Ranges below the start of an open log are left out.
     pub fn find_damage(&self, offset: Offset) -> Result<Vec<DamagedRange>, LogError> {
         self.scan(offset, false)
+            .or_else(|error| Ok(vec![self.missing_segment(offset).ok_or(error)?]))
+    }
+
+    /// A complete segment without a file is one range. It cannot be overwritten, so the log has to be replaced.
+    fn missing_segment(&self, offset: Offset) -> Option<DamagedRange> {
+        let _io = self.log.lock_io();
+        let state = self.log.state.lock();
+        let at = state.segment_at(offset)?;
+        let (segment, next) = (state.segments.get(at)?, state.segments.get(at + 1)?);
+        let range = DamagedRange {
+            offsets: segment.base_offset..next.base_offset,
+            bytes: 0..segment.size,
+            segment: segment.base_offset..next.base_offset,
+            what: "the file is missing".to_owned(),
+            layout: state.layout(),
+            witness: Witness::EpochCache,
+        };
+        let is_needed = range.is_in(&state);
+        drop(state);
+        (is_needed && self.lacks_file(range.segment.start)).then_some(range)
+    }
+
+    fn lacks_file(&self, base: Offset) -> bool {
+        let path = SegmentFile::Log.path(&self.log.files.path, base);
+        let file = self.log.files.dir.storage.open(&path, false);
+        file.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
     }
 
     /// Like [`find_damage`](Self::find_damage), but each range ends at the next intact batch. The log must be in service.
@@ -198,6 +224,10 @@ impl LogRepair<'_> {
         let (files, base) = (&self.log.files, range.segment.start);
         let io = self.log.lock_io();
         files.dir.check_alive()?;
+        // A removed file may still be open.
+        if self.lacks_file(base) {
+            return Ok(false);
+        }
         let (file, epochs, log_start) = {
             let mut state = self.log.state.lock();
             let (epochs, log_start) = (state.epochs.clone(), state.offsets.start);
