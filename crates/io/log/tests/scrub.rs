@@ -194,7 +194,8 @@ fn a_segment_that_vanishes_from_an_open_log_is_damage() {
     let log = dir.log(id(0), "t", small()).unwrap();
     log.preload().unwrap();
     disk.remove_file(&segments(&disk, 0)[0].0).unwrap();
-    let damage = next(&mut Scrubber::new(dir.clone(), WallMs(1_000))).damage;
+    let mut scrubber = Scrubber::new(Arc::new(dir), WallMs(1_000));
+    let damage = next(&mut scrubber).damage;
     assert!(matches!(damage, Some((_, LogError::Corrupt { .. }))));
     let ranges = log.repair().find_damage(0).unwrap();
     assert_eq!(ranges[0].offsets, ranges[0].segment);
