@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use strom_types::{AppendQueue, AppendToken, ErrorCode, RequestId};
+use strom_types::{AppendQueue, AppendToken, ErrorCode, RequestId, TopicId};
 
 use crate::classic_group_member::ClassicGroupMember;
 use crate::record::{OffsetCommitValue, OffsetKey, Record};
@@ -173,6 +173,15 @@ impl Appends {
         let pending = self.of_group(group);
         let pending = pending.filter(|pending| matches!(pending.kind, AppendKind::Transactional(_)));
         offset_keys(pending, group)
+    }
+
+    /// Keys of the group's [`Record::TrashedOffset`]s in pending appends.
+    pub(crate) fn trashed_keys(&self, group: &str) -> impl Iterator<Item = (&OffsetKey, TopicId)> {
+        let records = self.of_group(group).flat_map(|pending| pending.records.iter());
+        records.filter_map(move |record| match record {
+            Record::TrashedOffset { key, topic_id, .. } if *key.group == *group => Some((key, *topic_id)),
+            _ => None,
+        })
     }
 
     /// Offset commits of all groups in pending appends.

@@ -21,6 +21,7 @@ mod share_groups;
 mod share_states;
 mod sides;
 mod streams_groups;
+mod trash;
 mod txn_offset_commit;
 
 use std::collections::VecDeque;
@@ -31,6 +32,7 @@ use self::deletion::Deletions;
 use self::groups::Groups;
 pub use self::list::{GroupFilter, ListedGroup};
 pub use self::offset_fetch::{FetchedOffset, RequestedOffset};
+pub use self::trash::TrashedGroup;
 use crate::classic::ClassicGroup;
 use crate::config::{Config, GroupConfig};
 use crate::context::Step;
@@ -138,6 +140,7 @@ impl Coordinator {
         }
         match timer {
             Timer::OffsetExpiry => self.on_expiry_timer(step),
+            Timer::Trash => self.groups.retry_trash(step),
             Timer::Append(token) => self.on_append_timeout(step, token),
             Timer::Join(group) => {
                 self.groups

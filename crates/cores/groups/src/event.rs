@@ -52,7 +52,7 @@ pub enum Event {
         token: AppendToken,
         error: ErrorCode,
     },
-    /// These topics were deleted. Their offsets are deleted, too.
+    /// These topics were deleted, and are not in the trash. Their offsets are deleted, too.
     TopicsDeleted(Vec<DeletedTopic>),
     /// The controllers have lost metadata. Missing topics may exist, so what belongs to them is kept from now on.
     TopicsLost,

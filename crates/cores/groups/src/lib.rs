@@ -26,6 +26,7 @@ mod streams;
 mod timers;
 mod topics;
 mod transactions;
+mod trashed_offsets;
 mod usage;
 
 pub use assignor::Assignor;
@@ -37,6 +38,7 @@ pub use config::{
 pub use consumer::{ConsumerGroupDescription, ConsumerGroupMemberDescription, MemberType};
 pub use coordinator::{
     Coordinator, FetchedOffset, GroupCounts, GroupFilter, GroupProgress, ListedGroup, RequestedOffset,
+    TrashedGroup,
 };
 pub use delivery_state::{DeliveryState, SharePartitionState, ShareStateBatch};
 pub use effect::Effect;
@@ -62,5 +64,5 @@ pub use share::{ShareGroupDescription, ShareGroupMemberDescription, SharePartiti
 pub use state::GroupState;
 pub use streams::{StreamsGroupDescription, StreamsGroupMemberDescription};
 pub use strom_types::{AppendToken, RequestId};
-pub use topics::{Subscriber, Topic, Topics};
+pub use topics::{Subscriber, Topic, Topics, TrashedTopic};
 pub use transactions::{EndTransaction, Producer, VerificationGuard};

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use strom_types::TopicId;
+
 use crate::record::{OffsetCommitValue, OffsetKey, Record};
 
 /// The offsets of one group, by topic and partition.
@@ -51,6 +53,13 @@ impl Offsets {
                 }
                 false
             }
+        }
+    }
+
+    pub(crate) fn set_missing_topic_id(&mut self, topic: &str, id: TopicId) {
+        let offsets = self.0.get_mut(topic).into_iter().flat_map(BTreeMap::values_mut);
+        for committed in offsets.filter(|committed| committed.value.topic_id.is_zero()) {
+            committed.value.topic_id = id;
         }
     }
 

@@ -31,6 +31,13 @@ pub enum Record {
     OffsetTombstone {
         key: OffsetKey,
     },
+    /// A copy of an offset of the deleted topic `topic_id`. Kafka has no such record.
+    TrashedOffset {
+        key: OffsetKey,
+        topic_id: TopicId,
+        /// Its topic id names the restored topic that last got the offset, or is zero. `None` = a tombstone.
+        value: Option<OffsetCommitValue>,
+    },
     GroupMetadata {
         group: Arc<str>,
         value: GroupMetadataValue,
@@ -55,7 +62,9 @@ pub enum Record {
 impl Record {
     pub fn group(&self) -> &Arc<str> {
         match self {
-            Record::OffsetCommit { key, .. } | Record::OffsetTombstone { key } => &key.group,
+            Record::OffsetCommit { key, .. }
+            | Record::OffsetTombstone { key }
+            | Record::TrashedOffset { key, .. } => &key.group,
             Record::GroupMetadata { group, .. }
             | Record::GroupTombstone { group }
             | Record::ConsumerGroup { group, .. }

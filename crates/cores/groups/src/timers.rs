@@ -9,6 +9,8 @@ use strom_types::{AppendToken, Mono};
 pub(crate) enum Timer {
     /// Removes expired offsets.
     OffsetExpiry,
+    /// Repeats failed moves of offsets to or from the trash.
+    Trash,
     /// Sends an error to requests that wait for this append.
     Append(AppendToken),
     /// Ends the join phase of a group.
@@ -28,7 +30,7 @@ impl Timer {
     /// The id of the timer's group.
     pub(crate) fn group(&self) -> Option<&Arc<str>> {
         match self {
-            Timer::OffsetExpiry | Timer::Append(_) => None,
+            Timer::OffsetExpiry | Timer::Trash | Timer::Append(_) => None,
             Timer::Join(group) | Timer::Sync(group) | Timer::Assignment(group) => Some(group),
             Timer::Session(group, _) | Timer::Rebalance(group, _) => Some(group),
         }

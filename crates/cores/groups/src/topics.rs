@@ -1,5 +1,6 @@
 //! The topics of the cluster, as far as subscriptions and assignors need them, and which clients may see them.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
@@ -41,11 +42,20 @@ impl Topic {
     }
 }
 
+/// A deleted topic that can be restored.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TrashedTopic {
+    pub name: Arc<str>,
+    /// The topic that was last restored from this one under the same name.
+    pub restored_id: Option<TopicId>,
+}
+
 /// The topics of the cluster. They are cheap to clone, so all coordinators of a broker can share them.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Topics {
     by_name: OrdMap<Arc<str>, Arc<Topic>>,
     names: OrdMap<TopicId, Arc<str>>,
+    trash: Arc<BTreeMap<TopicId, TrashedTopic>>,
     rules: AccessRules,
 }
 
@@ -90,6 +100,39 @@ impl Topics {
         if let Some(topic) = self.by_name.remove(name) {
             self.names.remove(&topic.id);
         }
+    }
+
+    /// Replaces the topics in the trash. Returns the names of those that were added, changed or removed.
+    pub fn set_trash(&mut self, trash: BTreeMap<TopicId, TrashedTopic>) -> Vec<String> {
+        let old = std::mem::replace(&mut self.trash, Arc::new(trash));
+        let removed = old.iter().filter(|(id, _)| !self.trash.contains_key(*id));
+        let changed = self
+            .trash
+            .iter()
+            .filter(|(id, topic)| old.get(*id) != Some(*topic));
+        removed
+            .chain(changed)
+            .map(|(_, topic)| topic.name.to_string())
+            .collect()
+    }
+
+    pub fn trash(&self) -> &BTreeMap<TopicId, TrashedTopic> {
+        &self.trash
+    }
+
+    pub fn is_trashed(&self, id: TopicId) -> bool {
+        self.trash.contains_key(&id) && !self.names.contains_key(&id)
+    }
+
+    /// Whether the topic exists or is in the trash.
+    pub(crate) fn is_known(&self, id: TopicId) -> bool {
+        self.names.contains_key(&id) || self.is_trashed(id)
+    }
+
+    /// Whether the topic was restored from one that is still in the trash.
+    pub(crate) fn is_restored(&self, name: &str) -> bool {
+        self.get(name)
+            .is_some_and(|topic| self.trash.values().any(|old| old.restored_id == Some(topic.id)))
     }
 
     /// Returns whether the rules have changed.

@@ -13,3 +13,4 @@ mod share_random;
 mod share_states;
 mod sides;
 mod streams_random;
+mod trash;

@@ -9,12 +9,15 @@ mod group_core;
 mod metrics;
 mod records;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use strom_groups::{Coordinator as Groups, Event, Reply, RequestId};
 use strom_locks::Mutex;
+use strom_proto::convert::topic_id_bytes;
+use strom_proto::v1;
 use strom_settings::Settings;
-use strom_types::{BrokerId, ErrorCode, GROUP_METADATA_TOPIC, TopicIdPartition};
+use strom_types::{BrokerId, ErrorCode, GROUP_METADATA_TOPIC, TopicId, TopicIdPartition};
 
 use crate::broker_context::{Images, PartitionEvent};
 use crate::coordinator::{self, CoordinatorContext};
@@ -126,6 +129,27 @@ impl Coordinators {
         if let Ok(key) = self.partition_of(group) {
             self.all.notify(key, Event::HandBack(group.to_owned()));
         }
+    }
+
+    /// The groups of this broker that had offsets of these deleted topics. Fails while a coordinator is loading.
+    pub async fn trashed_groups(&self, topics: &[TopicId]) -> Result<Vec<v1::TrashedGroup>, ErrorCode> {
+        let mut all = Vec::new();
+        if topics.is_empty() {
+            return Ok(all);
+        }
+        for key in self.led() {
+            let topics: BTreeSet<TopicId> = topics.iter().copied().collect();
+            let groups = self
+                .read_state(key, move |core| core.trashed_groups(&topics))
+                .await?;
+            all.extend(groups.into_iter().map(|group| v1::TrashedGroup {
+                topic_id: topic_id_bytes(group.topic_id),
+                group: group.group.to_string(),
+                is_restorable: group.is_restorable,
+                is_restored: group.is_restored,
+            }));
+        }
+        Ok(all)
     }
 
     /// Reads the state of a partition's groups.

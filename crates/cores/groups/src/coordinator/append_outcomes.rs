@@ -22,6 +22,7 @@ impl Coordinator {
                 .resolve_share_states(step, token, &pending.records, true);
             self.end_deleted_groups(step, &pending.records, None);
             self.resolve_waiter(step, token, pending.waiter, None);
+            self.groups.continue_trash(step, pending.kind, &pending.records);
         }
     }
 

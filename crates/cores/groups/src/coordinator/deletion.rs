@@ -29,9 +29,17 @@ impl Coordinator {
         let mut errors = Vec::with_capacity(group_ids.len());
         let mut outstanding = 0;
         for (index, group_id) in group_ids.iter().enumerate() {
+            let is_deletable = self
+                .groups
+                .get(group_id)
+                .is_some_and(|group| group.check_delete().is_ok());
+            let mut records = match is_deletable {
+                true => self.groups.trash_tombstones(group_id),
+                false => Vec::new(),
+            };
             let checked = self.groups.with_group(step, group_id, |group, cx| {
                 group.check_delete()?;
-                let records = group.mark_dead(cx, "deleted by request");
+                records.extend(group.mark_dead(cx, "deleted by request"));
                 cx.append(records, Waiter::DeleteGroup { request, index });
                 Ok(())
             });

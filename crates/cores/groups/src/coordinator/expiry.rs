@@ -71,6 +71,7 @@ impl Coordinator {
             self.groups.context(step).append(records, Waiter::Nobody);
         }
         self.groups.delete_remaining_share_states(step);
+        self.groups.expire_trashed_offsets(step);
     }
 }
 

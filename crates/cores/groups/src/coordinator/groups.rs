@@ -15,6 +15,7 @@ use crate::streams::StreamsGroup;
 use crate::timers::Timers;
 use crate::topics::Topics;
 use crate::transactions::Transactions;
+use crate::trashed_offsets::TrashedOffsets;
 use crate::usage::Usage;
 
 /// All groups of the partition. Records and the handlers of requests change them.
@@ -27,6 +28,9 @@ pub(super) struct Groups {
     /// Number of offset records applied so far, which orders offsets by their position in the log.
     applied_offsets: u64,
     pub(super) transactions: Transactions,
+    pub(super) trashed_offsets: TrashedOffsets,
+    /// Groups with offsets that still have to move to or from the trash.
+    pub(super) moving_groups: BTreeSet<Arc<str>>,
     pub(super) timers: Timers,
     pub(super) appends: Appends,
     pub(super) config: Config,
@@ -46,6 +50,8 @@ impl Groups {
             touched: BTreeSet::new(),
             applied_offsets: 0,
             transactions: Transactions::default(),
+            trashed_offsets: TrashedOffsets::default(),
+            moving_groups: BTreeSet::new(),
             timers: Timers::default(),
             appends: Appends::default(),
             config,
@@ -66,6 +72,10 @@ impl Groups {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Group> {
         self.by_id.values()
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Group> {
+        self.by_id.values_mut()
     }
 
     pub(super) fn contains(&self, group_id: &str) -> bool {
@@ -274,6 +284,8 @@ impl Groups {
         self.by_id.clear();
         self.timers.clear();
         self.touched.clear();
+        self.trashed_offsets = TrashedOffsets::default();
+        self.moving_groups.clear();
         self.transactions = Transactions::default();
         self.usage = Usage::default();
     }

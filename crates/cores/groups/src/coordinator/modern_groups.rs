@@ -30,14 +30,16 @@ impl Coordinator {
             }
             // The assignment is computed at the end of the step.
             Timer::Assignment(_) => self.groups.touch(group_id),
-            Timer::Join(_) | Timer::Sync(_) | Timer::OffsetExpiry | Timer::Append(_) => {}
+            Timer::Join(_) | Timer::Sync(_) | Timer::OffsetExpiry | Timer::Trash | Timer::Append(_) => {}
         }
     }
 
     pub(crate) fn on_topics_changed(&mut self, step: &mut Step<'_>, topics: Topics, changed: &[String]) {
+        self.groups.identify_trashed_offsets(&topics, changed);
         let are_first = self.groups.set_topics(topics);
         let changed: BTreeSet<&str> = changed.iter().map(String::as_str).collect();
         let changed = (!are_first && !changed.is_empty()).then_some(&changed);
+        self.groups.follow_trash(step, changed);
         let groups = self.groups.iter().map(|group| &group.id);
         let groups: Vec<Arc<str>> = groups
             .filter(|id| self.groups.is_modern_group(id))

@@ -50,8 +50,13 @@ impl Coordinator {
         commit: OffsetCommit,
         kind: AppendKind,
     ) -> bool {
-        let mut cx = self.groups.context(step);
         let count = commit.partitions.len();
+        if self.groups.overwrites_trashed_offset(&commit) {
+            let errors = vec![ErrorCode::CoordinatorLoadInProgress; count];
+            step.reply(request, Reply::OffsetCommit(errors));
+            return false;
+        }
+        let mut cx = self.groups.context(step);
         if cx.appends.records() + count > cx.config.limits.pending_records_max {
             let errors = vec![ErrorCode::CoordinatorNotAvailable; count];
             cx.reply(request, Reply::OffsetCommit(errors));

@@ -40,7 +40,8 @@ impl Coordinator {
     /// (KIP-447).
     ///
     /// Fails with COORDINATOR_LOAD_IN_PROGRESS if a topic was deleted and created again, and either the caller or the
-    /// coordinator does not know it yet. A reply without an offset would make the consumer start over.
+    /// coordinator does not know it yet, or if an offset is about to return from the trash. A reply without an offset
+    /// would make the consumer start over.
     pub fn fetch_offsets(
         &self,
         group_id: &str,
@@ -63,16 +64,18 @@ impl Coordinator {
                 return Ok(without_offset(key, ErrorCode::UnstableOffsetCommit));
             }
             let committed = offsets.and_then(|offsets| offsets.get(&wanted.topic, wanted.partition));
-            let Some(value) = committed else {
-                return Ok(without_offset(key, ErrorCode::None));
-            };
-            let is_same = [wanted.topic_id, TopicId::ZERO].contains(&value.topic_id);
-            if is_same || wanted.topic_id.is_zero() {
-                Ok(fetched(key.topic, wanted.partition, value))
-            } else if self.groups.topics.name_of(value.topic_id).is_some() {
-                Err(ErrorCode::CoordinatorLoadInProgress)
-            } else {
-                Ok(without_offset(key, ErrorCode::None))
+            if let Some(value) = committed.filter(|value| !self.groups.topics.is_trashed(value.topic_id)) {
+                let is_same = [wanted.topic_id, TopicId::ZERO].contains(&value.topic_id);
+                if is_same || wanted.topic_id.is_zero() {
+                    return Ok(fetched(key.topic, wanted.partition, value));
+                }
+                if self.groups.topics.name_of(value.topic_id).is_some() {
+                    return Err(ErrorCode::CoordinatorLoadInProgress);
+                }
+            }
+            match self.groups.may_restore(&key, wanted.topic_id) {
+                true => Err(ErrorCode::CoordinatorLoadInProgress),
+                false => Ok(without_offset(key, ErrorCode::None)),
             }
         });
         fetched.collect()
@@ -103,7 +106,8 @@ impl Coordinator {
 
     /// Whether the offset belongs to the current topic, not to a deleted one with the same name.
     pub(crate) fn is_of_present_topic(&self, topic: &str, value: &OffsetCommitValue) -> bool {
-        !self.groups.topics.is_under_another_id(topic, value.topic_id)
+        let topics = &self.groups.topics;
+        !topics.is_under_another_id(topic, value.topic_id) && !topics.is_trashed(value.topic_id)
     }
 
     /// Whether a member may fetch offsets. Admin clients and simple consumers, which have no id and epoch -1, may do

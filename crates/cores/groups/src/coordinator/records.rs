@@ -18,7 +18,9 @@ impl Groups {
     /// Applies a record that was found in the log.
     pub(super) fn replay(&mut self, record: &Record) {
         match record {
-            Record::OffsetCommit { .. } | Record::OffsetTombstone { .. } => self.apply_offset(record),
+            Record::OffsetCommit { .. } | Record::OffsetTombstone { .. } | Record::TrashedOffset { .. } => {
+                self.apply_offset(record);
+            }
             Record::GroupMetadata { group, value } => {
                 let classic = ClassicGroup::from_record(Arc::clone(group), value);
                 self.get_or_new(group).kind = GroupKind::Classic(Box::new(classic));
@@ -112,7 +114,9 @@ impl Groups {
     /// groups is ahead of the log, and other groups apply their append as a whole.
     fn apply(&mut self, record: &Record) {
         match record {
-            Record::OffsetCommit { .. } | Record::OffsetTombstone { .. } => self.apply_offset(record),
+            Record::OffsetCommit { .. } | Record::OffsetTombstone { .. } | Record::TrashedOffset { .. } => {
+                self.apply_offset(record);
+            }
             Record::GroupMetadata { .. }
             | Record::ConsumerGroup { .. }
             | Record::ShareGroup { .. }
@@ -142,6 +146,9 @@ impl Groups {
                     let forgotten = group.forget_pending(&key.topic, key.partition);
                     self.transactions.count_offsets(0, forgotten);
                 }
+            }
+            Record::TrashedOffset { key, topic_id, value } => {
+                self.trashed_offsets.apply(key, *topic_id, value.as_ref());
             }
             _ => {}
         }

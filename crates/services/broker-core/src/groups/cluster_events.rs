@@ -38,10 +38,15 @@ impl ClusterEvents {
     /// Applies a metadata change, and returns the events for the coordinators in the order in which to send them.
     /// Pass every change, in order.
     pub fn apply(&mut self, change: &MetadataChange) -> Vec<(AffectedGroups, Event)> {
+        let mut changed = self.topics.apply(change);
+        if !self.image.has_same_trash(&change.image) {
+            changed.extend(self.topics.apply_trash(&change.image));
+        }
         self.image = Arc::clone(&change.image);
         let mut events = Vec::new();
         let removed = change.delta.removed_topics.iter();
         let removed: Vec<DeletedTopic> = removed
+            .filter(|topic| !self.topics.topics().is_trashed(topic.id))
             .map(|topic| DeletedTopic {
                 id: topic.id,
                 name: topic.name.to_string(),
@@ -53,12 +58,13 @@ impl ClusterEvents {
         } else if !removed.is_empty() {
             events.push((AffectedGroups::AllGroups, Event::TopicsDeleted(removed)));
         }
-        let changed = self.topics.apply(change);
-        if self.topics.apply_rules(change) {
+        let has_new_rules = self.topics.apply_rules(change);
+        if !changed.is_empty() {
+            events.push(self.topics_changed(changed));
+        }
+        if has_new_rules {
             // The change may allow or deny access to any topic.
             events.push(self.topics_changed(Vec::new()));
-        } else if !changed.is_empty() {
-            events.push(self.topics_changed(changed));
         }
         events.extend(group_configs::changed(change, self.broker));
         events

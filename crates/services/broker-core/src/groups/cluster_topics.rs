@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use strom_groups::{Topic, Topics};
+use strom_groups::{Topic, Topics, TrashedTopic};
 use strom_grpc_client::MetadataChange;
 use strom_metadata::{Delta, Image, PartitionState, TopicImage};
 use strom_types::{BrokerId, TopicId, TopicIdPartition};
@@ -26,6 +26,18 @@ impl ClusterTopics {
     /// Applies a change of the access rules for topics. Returns whether they have changed.
     pub(super) fn apply_rules(&mut self, change: &MetadataChange) -> bool {
         change.delta.security && self.topics.set_rules(change.image.access_rules())
+    }
+
+    /// Copies the image's trash, and returns the names of the topics in it that have changed.
+    pub(super) fn apply_trash(&mut self, image: &Image) -> Vec<String> {
+        let trash = image.trashed_topics().filter_map(|record| {
+            let topic = TrashedTopic {
+                name: Arc::from(record.name.as_str()),
+                restored_id: TopicId::from_slice(&record.restored_topic_id),
+            };
+            Some((TopicId::from_slice(&record.topic_id)?, topic))
+        });
+        self.topics.set_trash(trash.collect())
     }
 
     /// Applies a metadata change, and returns the names of topics that were created, deleted or changed. Pass every

@@ -6,7 +6,7 @@ mod streams;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use strom_groups::{GroupMetadataValue, MemberMetadata, OffsetCommitValue, OffsetKey, Record};
 use strom_kafka_codec::coordinator::{self as wire, RecordKey};
 use strom_kafka_codec::{ByteStr, DecodeError, EncodeError, versioned};
@@ -23,12 +23,19 @@ const OFFSET_VERSION: i16 = 3;
 /// Kafka 3.5 cannot read it.
 const OFFSET_WITH_TOPIC_ID_VERSION: i16 = 4;
 const NO_TIMESTAMP: i64 = -1;
+/// The record type of offsets in the trash. The key continues with the deleted topic's id and the offset's own key, and
+/// the value is that of an offset. Kafka's tools and earlier releases skip types that they do not know.
+const TRASHED_OFFSET_TYPE: i16 = 1001;
 
 /// Fails if a string is too long for its field.
 pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
     let (key, value) = match record {
         Record::OffsetCommit { key, value } => (encode_offset_key(key)?, Some(encode_offset(value)?)),
         Record::OffsetTombstone { key } => (encode_offset_key(key)?, None),
+        Record::TrashedOffset { key, topic_id, value } => {
+            let value = value.as_ref().map(encode_offset).transpose()?;
+            (encode_trashed_key(key, *topic_id)?, value)
+        }
         Record::GroupMetadata { group, value } => (encode_group_key(group)?, Some(encode_group(value)?)),
         Record::GroupTombstone { group } => (encode_group_key(group)?, None),
         Record::ConsumerGroup { group, record } => return consumer::encode(group, record),
@@ -51,6 +58,7 @@ pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record
             let key: wire::LegacyOffsetCommitKey = wire::decode_key(key.clone())?;
             offset_record(offset_key(&key.group, &key.topic, key.partition), value)?
         }
+        TRASHED_OFFSET_TYPE => trashed_record(key.clone(), value)?,
         wire::GroupMetadataKey::TYPE => {
             let key: wire::GroupMetadataKey = wire::decode_key(key.clone())?;
             let group = shared(&key.group);
@@ -80,6 +88,14 @@ fn encode_offset_key(key: &OffsetKey) -> Result<Bytes, EncodeError> {
         topic: text(&key.topic),
         partition: key.partition,
     })
+}
+
+fn encode_trashed_key(key: &OffsetKey, topic_id: TopicId) -> Result<Bytes, EncodeError> {
+    let mut bytes = BytesMut::new();
+    bytes.put_i16(TRASHED_OFFSET_TYPE);
+    bytes.put_slice(topic_id.as_bytes());
+    bytes.put_slice(&encode_offset_key(key)?);
+    Ok(bytes.freeze())
 }
 
 fn encode_offset(value: &OffsetCommitValue) -> Result<Bytes, EncodeError> {
@@ -142,16 +158,31 @@ fn offset_record(key: OffsetKey, value: Option<&Bytes>) -> Result<Record, Decode
     let Some(value) = value else {
         return Ok(Record::OffsetTombstone { key });
     };
+    let value = offset_value(value)?;
+    Ok(Record::OffsetCommit { key, value })
+}
+
+fn trashed_record(mut key: Bytes, value: Option<&Bytes>) -> Result<Record, DecodeError> {
+    let topic_id = key.try_get_i16().and_then(|_| key.try_get_u128());
+    let topic_id = topic_id.map_err(|_| DecodeError::Invalid("trashed offset"))?;
+    let key: wire::OffsetCommitKey = wire::decode_key(key)?;
+    Ok(Record::TrashedOffset {
+        key: offset_key(&key.group, &key.topic, key.partition),
+        topic_id: TopicId::from_bytes(topic_id.to_be_bytes()),
+        value: value.map(offset_value).transpose()?,
+    })
+}
+
+fn offset_value(value: &Bytes) -> Result<OffsetCommitValue, DecodeError> {
     let value: wire::OffsetCommitValue = versioned::decode(value.clone())?;
-    let value = OffsetCommitValue {
+    Ok(OffsetCommitValue {
         offset: value.offset,
         leader_epoch: LeaderEpoch(value.leader_epoch),
         metadata: shared(&value.metadata),
         commit_timestamp: WallMs(value.commit_timestamp),
         expire_timestamp: timestamp(value.expire_timestamp),
         topic_id: TopicId(value.topic_id),
-    };
-    Ok(Record::OffsetCommit { key, value })
+    })
 }
 
 /// Copies subscriptions and assignments, since they would otherwise keep the whole batch in memory.

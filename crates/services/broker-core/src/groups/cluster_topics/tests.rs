@@ -1,12 +1,14 @@
 //! Tests which metadata changes are passed to the coordinators.
 
 use bytes::Bytes;
+use strom_groups::Event;
 use strom_metadata::Image;
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_types::MetadataOffset;
 use uuid::Uuid;
 
 use super::*;
+use crate::groups::ClusterEvents;
 
 #[derive(Default)]
 struct Metadata {
@@ -17,6 +19,11 @@ struct Metadata {
 impl Metadata {
     /// Returns the topics that the coordinators are notified of.
     fn apply(&mut self, records: Vec<Record>) -> Vec<String> {
+        let change = self.change(records);
+        self.known.apply(&change)
+    }
+
+    fn change(&mut self, records: Vec<Record>) -> MetadataChange {
         let wrap = |record| v1::MetadataRecord { record: Some(record) };
         let batch = v1::MetadataBatch {
             records: records.into_iter().map(wrap).collect(),
@@ -25,12 +32,12 @@ impl Metadata {
         };
         let index = MetadataOffset(self.image.index.get() + 1);
         let delta = self.image.apply(index, &batch).unwrap();
-        self.known.apply(&MetadataChange {
+        MetadataChange {
             is_snapshot: false,
             batch: None,
             image: Arc::new(self.image.clone()),
             delta: Arc::new(delta),
-        })
+        }
     }
 
     fn racks(&self, name: &str) -> Vec<String> {
@@ -103,6 +110,25 @@ fn coordinators_are_notified_of_created_extended_and_deleted_topics() {
     let remove = Record::RemoveTopic(v1::RemoveTopicRecord { topic_id: id(2) });
     assert_eq!(metadata.apply(vec![remove]), ["t"]);
     assert_eq!(metadata.known.topics(), &Topics::default());
+}
+
+#[test]
+fn a_topic_in_the_trash_is_reported_as_changed_instead_of_deleted() {
+    let mut metadata = Metadata::default();
+    let mut cluster = ClusterEvents::new(BrokerId(1));
+    cluster.apply(&metadata.change(vec![broker(1, "a", false)]));
+    cluster.apply(&metadata.change(vec![topic(1, "t"), partition(1, 0, &[1], &[1])]));
+    let remove = Record::RemoveTopic(v1::RemoveTopicRecord { topic_id: id(1) });
+    let trash = Record::TrashedTopic(v1::TrashedTopicRecord {
+        topic_id: id(1),
+        name: "t".into(),
+        ..Default::default()
+    });
+    let events = cluster.apply(&metadata.change(vec![remove, trash]));
+    let Some((_, Event::TopicsChanged { topics, .. })) = events.first() else {
+        panic!("the first event is not a change of topics");
+    };
+    assert!(topics.is_trashed(TopicId(Uuid::from_u128(1))));
 }
 
 #[test]

@@ -202,3 +202,34 @@ fn strings_that_are_too_long_are_rejected() {
     };
     assert!(encode(&record).is_err());
 }
+
+#[test]
+fn trashed_offsets_have_a_record_type_of_their_own() {
+    let copy = OffsetCommitValue {
+        offset: 7,
+        leader_epoch: LeaderEpoch(3),
+        metadata: Arc::from("note"),
+        commit_timestamp: WallMs(5),
+        expire_timestamp: None,
+        topic_id: TopicId(Uuid::from_u128(2)),
+    };
+    for value in [Some(copy), None] {
+        let record = Record::TrashedOffset {
+            key: super::offset_key(&text("g"), &text("t"), 4),
+            topic_id: TopicId(Uuid::from_u128(1)),
+            value,
+        };
+        let encoded = encode(&record).unwrap();
+        assert_eq!(
+            encoded.key,
+            hex(&format!("03e9{:032x}000100016700017400000004", 1))
+        );
+        assert_eq!(
+            decode(&encoded.key, encoded.value.as_ref()).unwrap(),
+            Some(record)
+        );
+        for length in 0..encoded.key.len() {
+            assert!(decode(&encoded.key.slice(..length), None).is_err());
+        }
+    }
+}
