@@ -87,6 +87,8 @@ pub struct TopicConfig {
     pub segment_index_bytes: i64,
     pub index_interval_bytes: i64,
     pub file_delete_delay_ms: i64,
+    /// `strom.trash.retention.ms`. 0 = deleted records are destroyed.
+    pub trash_retention_ms: i64,
     pub preallocate: bool,
     pub flush_messages: i64,
     pub flush_ms: i64,
@@ -134,6 +136,7 @@ impl TopicConfig {
             segment_index_bytes: from.int("segment.index.bytes"),
             index_interval_bytes: from.int("index.interval.bytes"),
             file_delete_delay_ms: from.int("file.delete.delay.ms"),
+            trash_retention_ms: from.int("strom.trash.retention.ms"),
             preallocate: from.bool("preallocate"),
             flush_messages: from.int("flush.messages"),
             flush_ms: from.int("flush.ms"),

@@ -27,7 +27,7 @@ impl MetadataCopy {
     /// No valid object is larger. A million partitions take about 37 MB.
     pub const BYTES_MAX: u64 = METADATA_COPY.bytes_max;
 
-    /// Separates the records that only concern the original cluster: its backup, lineage, disks and time.
+    /// Separates the records that only concern the original cluster: its backup, lineage, disks, time and trash.
     pub fn new(index: MetadataOffset, records: impl Iterator<Item = v1::MetadataRecord>) -> Self {
         let is_restored = |record: &v1::MetadataRecord| {
             !matches!(
@@ -41,6 +41,8 @@ impl MetadataCopy {
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)
                         | Record::ObjectStore(_)
+                        | Record::TrashedTopic(_)
+                        | Record::TrashPurge(_)
                 )
             )
         };
@@ -127,6 +129,20 @@ mod tests {
         point.index = MetadataOffset(9);
         let (index, records) = copy.into_snapshot(point, Some(at(9).into()));
         assert_eq!((index, &records[0]), (MetadataOffset(9), &lineage(9)));
+    }
+
+    #[test]
+    fn a_restore_gets_no_records_of_the_trash() {
+        let records = [
+            Record::TrashedTopic(Default::default()),
+            Record::TrashPurge(Default::default()),
+        ];
+        let records = records.map(|record| v1::MetadataRecord { record: Some(record) });
+        assert!(
+            MetadataCopy::new(MetadataOffset(5), records.into_iter())
+                .records
+                .is_empty()
+        );
     }
 
     #[test]

@@ -8,7 +8,8 @@ use strom_types::{MetadataOffset, TopicIdPartition};
 
 use crate::bulk_change::{BulkChange, BulkOutcome};
 use crate::features::BULK_PARTITION_CHANGES;
-use crate::image::{ChangedKeys, ConfigResource, Delta, DirectoryPositions, Image, ImageError, Lineage};
+use crate::image::ConfigResource::Topic;
+use crate::image::{ChangedKeys, Delta, DirectoryPositions, Image, ImageError, Lineage};
 
 impl Image {
     /// Applies one entry of the metadata log and returns what it changed. After an error the image is unchanged.
@@ -88,14 +89,14 @@ impl Image {
             Record::RestoredCluster(record) => self.apply_restored_cluster(record)?,
             Record::TopicRestore(record) => self.apply_topic_restore(record)?,
             Record::RestoreLoss(record) => self.restore_losses.add(record)?,
+            Record::TrashedTopic(record) => self.trash.add_topic(record)?,
+            Record::ForgetTrashedTopic(record) => self.trash.forget_topic(record)?,
+            Record::TrashPurge(record) => self.trash.apply_purge(record, self.index)?,
             Record::Mirror(record) => self.apply_mirror(record)?,
             Record::RemoveMirror(record) => self.remove_mirror(record)?,
             Record::MirrorTopic(record) => self.apply_mirror_topic(record)?,
             Record::Manifests(record) => self.apply_manifests(record)?,
-            Record::TopicHistory(record) => {
-                let topic = self.apply_topic_history(record)?;
-                touched.configs.push(ConfigResource::Topic(topic));
-            }
+            Record::TopicHistory(record) => touched.configs.push(Topic(self.apply_topic_history(record)?)),
             Record::Leadership(record) => {
                 let is_new = self.brokers().next().is_none();
                 self.safeguards.lineage.begin(record.id, self.index, is_new);
@@ -110,10 +111,8 @@ impl Image {
             Record::SafeMode(record) => self.safeguards.safe_mode = record.safe_mode,
             Record::ObjectStore(record) => self.safeguards.apply_object_store(record)?,
             Record::BulkPartitionChange(record) => {
-                let change = BulkChange::from_record(record)?;
-                touched
-                    .partitions
-                    .extend(self.apply_bulk_change(&change)?.changed);
+                let outcome = self.apply_bulk_change(&BulkChange::from_record(record)?)?;
+                touched.partitions.extend(outcome.changed);
             }
         }
         Ok(())

@@ -35,6 +35,7 @@ mod setting_votes;
 mod tests;
 mod tiered_storage;
 mod topic_history;
+mod trash;
 mod unregister_broker;
 mod update_features;
 
@@ -66,6 +67,7 @@ use crate::sessions::BrokerSessions;
 use crate::topic_settings::ClusterConfigs;
 use create_partitions::create_partitions;
 use forget_removed_topics::forget_removed_topics;
+use restored_partitions::complete_restore;
 use unregister_broker::unregister_broker;
 
 /// A change of the metadata. It contains all random ids, because the evaluation is deterministic.
@@ -133,6 +135,9 @@ pub enum Command {
     RestoreCluster(v1::RestoreClusterRequest),
     RestoreTopic(Box<v1::RestoreTopicRequest>),
     CompleteRestore(v1::CompleteRestoreRequest),
+    PurgeTrash(v1::PurgeTrashRequest),
+    /// Forgets the trashed topics whose retention has ended by this time.
+    ExpireTrash(v1::ClusterTimeReading),
     AlterSafeMode(v1::AlterSafeModeRequest),
     /// Begins safe mode if the metadata lacks an entry that the broker has seen.
     CheckPosition(BrokerId, MetadataPosition),
@@ -369,9 +374,9 @@ fn dispatch(
         Command::ChangeDelegationToken { change, now } => delegation_tokens::change(builder, &change, now),
         Command::RestoreCluster(request) => restore_cluster::restore_cluster(builder, context, &request),
         Command::RestoreTopic(request) => restore_topic::restore_topic(builder, context, &request),
-        Command::CompleteRestore(request) => {
-            restored_partitions::complete_restore(builder, context, &request)
-        }
+        Command::CompleteRestore(request) => complete_restore(builder, context, &request),
+        Command::PurgeTrash(request) => trash::purge(builder, request),
+        Command::ExpireTrash(time) => trash::expire(builder, &time),
         Command::AlterSafeMode(request) => safe_mode::alter(builder, request),
         Command::CheckPosition(broker, seen) => safe_mode::check_position(builder, broker, seen),
         Command::VoteOnSettings(vote) => setting_votes::vote(builder, context, &vote),

@@ -109,6 +109,9 @@ pub(crate) const LOG_COMPARISON_LEVEL: i32 = 10;
 /// The controller carries out drains and rebalances. Older processes cannot read their record.
 pub(crate) const MOVES_LEVEL: i32 = 10;
 
+/// Deleted records stay in the trash. Older processes cannot read its records, and older brokers would not purge it.
+pub const TRASH_LEVEL: i32 = 10;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

@@ -24,6 +24,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod trash;
 mod witnesses;
 
 use std::sync::Arc;
@@ -53,6 +54,7 @@ pub use witnesses::Witnesses;
 use crate::features::{FIRST_LEVEL, STROM_VERSION};
 use restore_losses::RestoreLosses;
 use security::SecurityImage;
+use trash::TrashImage;
 
 pub(crate) use config::is_true;
 pub(crate) use delta::ChangedKeys;
@@ -63,6 +65,7 @@ pub(crate) use restore::topic_restore_record;
 pub(crate) use safeguards::DirectoryPositions;
 pub(crate) use security::{acl_record, coded, quota_entity, quota_record, token_record};
 pub(crate) use snapshot::config_record;
+pub(crate) use trash::{ALL_TOPICS, SizedRecords, purged_topic};
 pub(crate) use witnesses::topic_history_record;
 
 /// The keys and values of one dynamic config resource.
@@ -83,6 +86,7 @@ pub struct Image {
     pending_deletions: OrdSet<TopicId>,
     /// Deleted topics that may still have objects in the object store.
     removed_topics: OrdMap<TopicId, RemovedTopicImage>,
+    pub(crate) trash: TrashImage,
     restored_cluster: Option<Arc<RestoredCluster>>,
     /// Topics with partitions that do not have the records of a backup yet.
     topic_restores: OrdMap<TopicId, Arc<TopicRestore>>,
@@ -121,6 +125,7 @@ impl Image {
             topic_names: OrdMap::new(),
             pending_deletions: OrdSet::new(),
             removed_topics: OrdMap::new(),
+            trash: TrashImage::default(),
             restored_cluster: None,
             topic_restores: OrdMap::new(),
             restore_losses: RestoreLosses::default(),

@@ -45,7 +45,7 @@ pub use features::{
     BACKUP_LEVEL, BALANCER_LEVEL, COMPACTION_LEVEL, DEAD_LETTER_FAILURES_LEVEL, FIRST_LEVEL, FeatureRange,
     HEALTH_LEVEL, LINKS_LEVEL, MIRRORS_LEVEL, PENDING_DELETIONS_LEVEL, RETENTION_LEVEL, SAFE_MODE_LEVEL,
     SCHEMA_REGISTRY_LEVEL, SECURITY_LEVEL, SHARE_GROUPS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION,
-    SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL,
+    SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL, TRASH_LEVEL,
 };
 pub use image::{
     BrokerImage, ConfigResource, ControllerId, ControllerImage, Delta, DirectAddress, DynamicConfigs,
@@ -63,5 +63,5 @@ pub use reassignment::Assignment;
 pub use sessions::BrokerSessions;
 pub use strom_java_regex::NameFilter;
 pub use strom_proto::v1;
-pub use topic_settings::BACKUP_DISABLE;
+pub use topic_settings::{BACKUP_DISABLE, TRASH_RETENTION, trash_retention_ms};
 pub use unclean_election::{ReportedLogs, describe_election};

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-use strom_types::{BrokerId, DirectoryIndex};
+use strom_types::{BrokerId, DirectoryIndex, TopicIdPartition};
 
 use crate::image::{BrokerImage, Image, PartitionState};
 use crate::partition_change::{ChangedPartition, PartitionChange, before_election, change_partition};
@@ -43,10 +43,23 @@ pub(crate) fn directory_is_online(broker: &BrokerImage, index: DirectoryIndex) -
     directory.map_or(broker.directories.is_empty(), |dir| dir.online)
 }
 
-/// The broker that fills the log of a partition from a backup: its first replica in service.
-pub fn restoring_broker(image: &Image, state: &PartitionState) -> Option<BrokerId> {
+/// Whether a replica is in service and can read the records to restore. Only one broker has those from the trash.
+pub(crate) fn can_restore(
+    image: &Image,
+    key: TopicIdPartition,
+    state: &PartitionState,
+    id: BrokerId,
+) -> bool {
+    let restore = image.topic_restore(key.topic_id);
+    let source = restore.and_then(|restore| restore.trash.as_ref()?.sources.get(&key.partition));
+    source.is_none_or(|source| source.broker_id == id.get()) && replica_is_live(image, state, id)
+}
+
+/// The broker that fills the log of a partition from a backup or the trash: its first replica that can.
+pub fn restoring_broker(image: &Image, key: TopicIdPartition) -> Option<BrokerId> {
+    let state = image.partition(key)?;
     let mut replicas = state.replicas.iter().copied();
-    let first = replicas.find(|id| replica_is_live(image, state, *id));
+    let first = replicas.find(|id| can_restore(image, key, state, *id));
     first.filter(|_| state.restoring)
 }
 

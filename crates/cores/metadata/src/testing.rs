@@ -183,7 +183,7 @@ impl World {
 
     /// Creates a topic with these replicas and configs.
     pub(crate) fn create(&mut self, name: &str, replicas: &[&[i32]], configs: &[(&str, &str)]) -> TopicId {
-        let id = topic_id(5000 + self.image.topic_count() as u128);
+        let id = topic_id(5000 + (self.image.topic_count() + self.image.trashed_topics().count()) as u128);
         let assignments = (0..)
             .zip(replicas)
             .map(|(partition, brokers)| v1::ReplicaAssignment {

@@ -5,7 +5,9 @@ use strom_config::{
 };
 use strom_types::TopicId;
 
-use crate::features::{BALANCER_LEVEL, OWN_RACK_TOPICS_LEVEL, SCHEMA_REGISTRY_LEVEL, STROM_VERSION};
+use crate::features::{
+    BALANCER_LEVEL, OWN_RACK_TOPICS_LEVEL, SCHEMA_REGISTRY_LEVEL, STROM_VERSION, TRASH_LEVEL,
+};
 use crate::image::{ConfigResource, DynamicConfigs, Image, is_true};
 
 /// Topic config that cannot change after the creation of the topic.
@@ -17,6 +19,10 @@ pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// Topic config that only a new topic can have: the topic in a backup that it is a copy of.
 pub(crate) const RESTORE_TOPIC: &str = "strom.restore.topic";
+/// The same for the entry of the trash. It is never stored.
+pub(crate) const RESTORE_TRASH: &str = "strom.restore.trash";
+/// Topic and broker config.
+pub const TRASH_RETENTION: &str = "strom.trash.retention.ms";
 /// Topic config: the topic is not in the backup.
 pub const BACKUP_DISABLE: &str = "strom.backup.disable";
 /// Topic config: gateways read from the replica in their rack.
@@ -142,6 +148,7 @@ pub(crate) fn config_above_level(own: &ConfigMap, level: i32) -> Option<(&str, i
     let level_of = |key: &str| match key {
         FROM_OWN_RACK => Some(OWN_RACK_TOPICS_LEVEL),
         PINNED => Some(BALANCER_LEVEL),
+        TRASH_RETENTION => Some(TRASH_LEVEL),
         _ => is_schema_config(key).then_some(SCHEMA_REGISTRY_LEVEL),
     };
     let mut levels = own.keys().filter_map(|key| Some((key.as_str(), level_of(key)?)));
@@ -156,6 +163,17 @@ pub(crate) fn check_topic_level(image: &Image, own: &ConfigMap) -> Result<(), Co
         ))),
         None => Ok(()),
     }
+}
+
+/// How long the deleted records of a topic stay in the trash. `configured` is its [`TRASH_RETENTION`], or the default if
+/// the topic does not exist.
+pub fn trash_retention_ms(image: &Image, topic: TopicId, configured: i64) -> u64 {
+    let is_internal = image.topic(topic).is_some_and(|topic| topic.internal);
+    if image.feature_level() < TRASH_LEVEL || is_internal || image.trash.is_finally_purged(topic) {
+        return 0;
+    }
+    let trashed = image.trashed_topic(topic);
+    u64::try_from(trashed.map_or(configured, |trashed| trashed.retention_ms)).unwrap_or(0)
 }
 
 pub(crate) fn is_only_compacted(own: &ConfigMap) -> bool {

@@ -107,6 +107,8 @@ impl Moment {
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)
                         | Record::ObjectStore(_)
+                        | Record::TrashedTopic(_)
+                        | Record::TrashPurge(_)
                 )
             )
         });

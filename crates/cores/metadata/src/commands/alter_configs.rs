@@ -20,8 +20,8 @@ use crate::bulk_change::Event;
 use crate::features::{JAVA_PATTERNS_LEVEL, LOG_LEVELS_LEVEL, STROM_VERSION};
 use crate::image::{ConfigResource, Image, ImageError, config_record, is_true};
 use crate::topic_settings::{
-    BACKUP_DISABLE, BALANCER_PREFIX, ClusterConfigs, DURABILITY, MIN_ISR, RESTORE_TOPIC, UNCLEAN_ELECTION,
-    check_topic_level,
+    BACKUP_DISABLE, BALANCER_PREFIX, ClusterConfigs, DURABILITY, MIN_ISR, RESTORE_TOPIC, RESTORE_TRASH,
+    UNCLEAN_ELECTION, check_topic_level,
 };
 
 pub(super) fn alter_configs(
@@ -239,12 +239,9 @@ fn check(
         ConfigResource::Topic(_) if after.get(DURABILITY) != before.get(DURABILITY) => {
             invalid(format!("{DURABILITY} is fixed when a topic is created."))
         }
-        ConfigResource::Topic(_) if changed.contains_key(RESTORE_TOPIC) => invalid(format!(
-            "{RESTORE_TOPIC} can only be set when a topic is created."
-        )),
         ConfigResource::Topic(id) => {
             let name = image.topic(*id).map_or("", |topic| &*topic.name);
-            check_backed_up(name, &changed)
+            check_not_restored(&changed).and_then(|()| check_backed_up(name, &changed))
         }
         ConfigResource::ClientMetrics(_)
             if image.feature_level() < JAVA_PATTERNS_LEVEL
@@ -281,6 +278,19 @@ fn check(
 fn is_read_by_controllers_only(name: &str) -> bool {
     let key = registry().get(Scope::Broker, name);
     key.is_some_and(|key| key.roles == [Role::Controller])
+}
+
+fn check_not_restored(changed: &ConfigMap) -> Result<(), CommandError> {
+    match [RESTORE_TOPIC, RESTORE_TRASH]
+        .into_iter()
+        .find(|key| changed.contains_key(*key))
+    {
+        Some(key) => Err(refuse(
+            ErrorCode::InvalidConfig,
+            format!("{key} can only be set when a topic is created."),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Without the states of the coordinators, no restore could end the open transactions of other topics.

@@ -15,7 +15,9 @@ use super::{CommandError, Context, Reply, broken, refuse, schema_registry, tiere
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::image::{ConfigResource, Image, ImageError, PartitionState, config_record};
 use crate::placement::Placement;
-use crate::topic_settings::{ClusterConfigs, DURABILITY, PAGE_CACHE, RESTORE_TOPIC, check_topic_level};
+use crate::topic_settings::{
+    ClusterConfigs, DURABILITY, PAGE_CACHE, RESTORE_TOPIC, RESTORE_TRASH, check_topic_level,
+};
 
 /// A topic that has passed all checks.
 struct TopicPlan {
@@ -189,11 +191,15 @@ fn plan(
 ) -> Result<TopicPlan, CommandError> {
     let id = TopicId::from_slice(&topic.topic_id)
         .filter(|id| !id.is_zero() && image.topic(*id).is_none() && image.removed_topic(*id).is_none())
+        .filter(|id| image.trashed_topic(*id).is_none())
         .ok_or_else(|| refuse(ErrorCode::InvalidRequest, "The new topic has no usable id."))?;
     let mut own = topic.configs.clone();
-    if own.contains_key(RESTORE_TOPIC) {
+    if let Some(key) = [RESTORE_TOPIC, RESTORE_TRASH]
+        .into_iter()
+        .find(|key| own.contains_key(*key))
+    {
         // Gateways look the topic up in the backup, and call RestoreTopic.
-        let message = format!("{RESTORE_TOPIC} cannot be used here.");
+        let message = format!("{key} cannot be used here.");
         return Err(refuse(ErrorCode::InvalidConfig, message));
     }
     super::alter_configs::check_backed_up(&topic.name, &own)?;
@@ -234,7 +240,7 @@ fn plan(
     })
 }
 
-fn placed(
+pub(super) fn placed(
     image: &Image,
     configs: &ClusterConfigs<'_>,
     topic: &v1::NewTopic,

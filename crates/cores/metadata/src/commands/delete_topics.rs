@@ -7,7 +7,7 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, TopicId};
 
-use super::{CommandError, Context, Reply, broken, refuse, schema_registry};
+use super::{CommandError, Context, Reply, broken, refuse, schema_registry, trash};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{BACKUP_LEVEL, PENDING_DELETIONS_LEVEL};
 use crate::image::{Image, ImageError, RemovedTopicImage, TopicImage, pending_deletion_record};
@@ -56,6 +56,7 @@ pub(super) fn delete_topics(
         }
         results.push(result);
     }
+    trash::add_topics(builder, context, &base, named_times.into_keys())?;
     Ok(Reply::DeleteTopics(v1::DeleteTopicsReply {
         results,
         metadata_offset: 0,
@@ -74,6 +75,7 @@ pub(super) fn complete(
         let final_point = stored.filter(|_| needs_restore_point(&base, has_backups, topic));
         remove(builder, context, has_backups, topic, final_point).map_err(|error| broken(&error))?;
     }
+    trash::add_topics(builder, context, &base, topics.iter().copied())?;
     Ok(Reply::Change(v1::ChangeReply::default()))
 }
 

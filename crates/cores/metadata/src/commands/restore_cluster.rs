@@ -230,6 +230,7 @@ fn restore_record(
                 // The brokers know their setting.
                 allow_missing: false,
                 allow_outdated: false,
+                trash: None,
             };
             builder.push(topic_restore_record(id, Some(&restore)))
         }

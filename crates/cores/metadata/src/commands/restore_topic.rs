@@ -1,6 +1,9 @@
-//! RestoreTopic: creates a topic beside the others, which gets the records of a topic in a backup.
+//! RestoreTopic: creates a topic beside the others, which gets the records of a topic in a backup or in the trash.
+
+mod from_trash;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use strom_config::{SCHEMA_REGISTRY, compacts_by_default, tiered_default_policy};
 use strom_proto::convert::topic_id;
@@ -17,7 +20,7 @@ use crate::image::{
     ConfigResource, ImageError, PartitionState, REMOTE_STORAGE, RestoreOrigin, TopicRestore, config_record,
     is_true, topic_restore_record,
 };
-use crate::topic_settings::{CLEANUP_POLICY, RESTORE_TOPIC};
+use crate::topic_settings::{CLEANUP_POLICY, RESTORE_TOPIC, RESTORE_TRASH};
 
 /// The copy keeps all records, unless the request says otherwise. Those of last month would expire at once.
 const KEEP_ALL: [(&str, &str); 2] = [("retention.ms", "-1"), ("retention.bytes", "-1")];
@@ -50,6 +53,7 @@ pub(super) fn restore_topic(
         topic: topic_id(&source.topic_id).map_err(|_| invalid())?,
         allow_missing: request.allow_missing,
         allow_outdated: request.allow_outdated,
+        trash: request.trash.clone().map(Arc::new),
     };
     let base = builder.image.clone();
     let id = TopicId::from_slice(&topic.topic_id).unwrap_or(TopicId::ZERO);
@@ -58,6 +62,9 @@ pub(super) fn restore_topic(
     if is_true(source.configs.get(REMOTE_STORAGE)) && compacts_by_default(defaults.layers()) {
         let policy = new_topic.configs.entry(CLEANUP_POLICY.to_owned());
         policy.or_insert(tiered_default_policy(defaults.layers()));
+    }
+    if base.topic(id).is_none() {
+        from_trash::prepare(&base, &defaults, &restore, topic, &mut new_topic)?;
     }
     let create = v1::CreateTopicsRequest {
         topics: vec![new_topic],
@@ -111,6 +118,7 @@ fn combined(topic: &v1::NewTopic, source: &v1::BackupTopic) -> Result<v1::NewTop
     }
     configs.extend(topic.configs.clone());
     configs.remove(RESTORE_TOPIC);
+    configs.remove(RESTORE_TRASH);
     let placed = (0..)
         .zip(&source.placement)
         .map(|(partition, replicas)| v1::ReplicaAssignment {
@@ -151,6 +159,7 @@ fn mark_restoring(
         builder.put_partition(TopicIdPartition::new(id, *partition), state)?;
     }
     builder.push(topic_restore_record(id, Some(restore)))?;
+    from_trash::record_successor(builder, restore, id)?;
     match named {
         Some(named) => builder.push(config_record(
             &ConfigResource::Topic(id),

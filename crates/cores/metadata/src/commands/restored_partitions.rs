@@ -11,7 +11,7 @@ use super::{CommandError, Context, Reply, broken, check_broker_epoch, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::SAFE_MODE_LEVEL;
 use crate::image::{TopicImage, topic_restore_record};
-use crate::liveness::replica_is_live;
+use crate::liveness::can_restore;
 use crate::partition_change::PartitionChange;
 
 /// Keeps what a restore has left out in the metadata.
@@ -44,7 +44,7 @@ pub(super) fn complete_restore(
         let Some(state) = builder.image.partition(key).map(Arc::clone) else {
             continue;
         };
-        let may_lead = state.replicas.contains(&broker) && replica_is_live(&builder.image, &state, broker);
+        let may_lead = state.replicas.contains(&broker) && can_restore(&builder.image, key, &state, broker);
         if !state.restoring || !may_lead {
             continue;
         }

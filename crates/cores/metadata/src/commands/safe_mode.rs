@@ -35,6 +35,7 @@ pub(super) fn check_lasting(image: &Image, command: &Command) -> Result<(), Comm
             | Command::AlterMoves(_)
             | Command::AlterMirror(_)
             | Command::RestoreTopic(_)
+            | Command::PurgeTrash(_)
             | Command::CreateAcls(_)
             | Command::DeleteAcls(_)
             | Command::AlterUserScramCredentials(_)

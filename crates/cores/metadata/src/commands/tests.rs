@@ -15,6 +15,7 @@ mod security;
 mod setting_votes;
 mod tiered_storage;
 mod topics;
+mod trash;
 mod walk;
 
 use strom_proto::v1;

@@ -12,7 +12,7 @@ use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{
     CLUSTER_SETTINGS_LEVEL, FIRST_LEVEL, FeatureRange, JAVA_PATTERNS_LEVEL, LINKS_LEVEL,
-    PENDING_DELETIONS_LEVEL, SAFE_MODE_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED,
+    PENDING_DELETIONS_LEVEL, SAFE_MODE_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED, TRASH_LEVEL,
 };
 use crate::image::{ConfigResource, GatewayImage, Image};
 use crate::topic_settings::config_above_level;
@@ -204,8 +204,16 @@ fn check_mirrors(image: &Image, level: i32) -> Result<(), String> {
     Ok(())
 }
 
-/// Older processes would elect other leaders for a restored partition that awaits its replicas.
+/// Older processes would elect other leaders for a restored partition that awaits its replicas, and cannot read the trash.
 fn check_restores(image: &Image, level: i32) -> Result<(), String> {
+    if level < TRASH_LEVEL
+        && let Some((_, copy)) = image.trash_restores().next()
+    {
+        return Err(format!(
+            "the topic {} is being restored from the trash. Try again when it is complete.",
+            copy.name
+        ));
+    }
     let mut topics = image.topics();
     match topics.find(|topic| topic.partitions.values().any(|state| state.awaits_replicas)) {
         Some(topic) if level < SAFE_MODE_LEVEL => Err(format!(

@@ -127,6 +127,9 @@ impl ControllerCore {
         {
             self.push(Command::ElectUncleanly(election), request);
         }
+        if let Some(time) = self.safeguards.take_trash_expiry(&self.image, now) {
+            self.push(Command::ExpireTrash(time), None);
+        }
         if self.next_rebalance.is_some_and(|due| due <= now) {
             self.next_rebalance = self.config.rebalance_interval.map(|interval| now + interval);
             self.push(Command::RebalanceLeaders, None);

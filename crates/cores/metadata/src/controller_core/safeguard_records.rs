@@ -3,6 +3,8 @@
 
 mod store_votes;
 
+use std::time::Duration;
+
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::safe_mode::Cause;
@@ -15,6 +17,8 @@ use crate::features::SAFE_MODE_LEVEL;
 use crate::image::{BrokerImage, Image, Safeguards};
 use store_votes::StoreVotes;
 
+const TRASH_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+
 pub(super) struct SafeguardRecords {
     leadership: u64,
     pub(super) clock: ClusterClock,
@@ -23,6 +27,7 @@ pub(super) struct SafeguardRecords {
     /// The last restore point or manifest of another run that a broker has found in the cluster's store.
     other_run: Option<v1::FoundRestorePoint>,
     is_in_flight: bool,
+    next_trash_expiry: Mono,
 }
 
 impl SafeguardRecords {
@@ -34,6 +39,7 @@ impl SafeguardRecords {
             stores: StoreVotes::default(),
             other_run: None,
             is_in_flight: false,
+            next_trash_expiry: Mono(0),
         }
     }
 
@@ -104,6 +110,15 @@ impl SafeguardRecords {
         };
         self.is_in_flight = true;
         Some(record)
+    }
+
+    /// The cluster time, if trashed topics should be checked against it now.
+    pub(super) fn take_trash_expiry(&mut self, image: &Image, now: Mono) -> Option<v1::ClusterTimeReading> {
+        if now < self.next_trash_expiry || image.trashed_topics().next().is_none() {
+            return None;
+        }
+        self.next_trash_expiry = now + TRASH_EXPIRY_INTERVAL;
+        self.clock.time(now)
     }
 
     /// Begins safe mode, and then closes the store. If only the controllers are old, the brokers have kept the newer run

@@ -52,6 +52,7 @@ impl Image {
             partitions,
         };
         self.topics.insert(id, Arc::new(topic));
+        self.trash.revive(id);
         self.update_transactions_level();
         Ok(id)
     }
@@ -108,6 +109,10 @@ impl Image {
                 self.safeguards = Safeguards::default();
                 self.moves = Arc::default();
                 self.restore_losses = super::RestoreLosses::default();
+                self.trash = super::TrashImage::default();
+                // Older brokers would look for the origin of such a copy in the backup.
+                let restores = std::mem::take(&mut self.topic_restores).into_iter();
+                self.topic_restores = restores.filter(|(_, restore)| restore.trash.is_none()).collect();
             }
         }
         self.features.insert(record.name.clone(), record.level);

@@ -95,7 +95,7 @@ impl Image {
         let is_own = move |topic: &&RemovedTopicImage| {
             // Without an active broker there is no position, and no remainder.
             let turn = topic.turn(now).checked_rem(active.len() as u64);
-            own.is_some_and(|own| turn == Some(own as u64))
+            own.is_some_and(|own| turn == Some(own as u64)) && !self.trash_needs_objects(topic.id)
         };
         self.removed_topics().filter(is_own)
     }

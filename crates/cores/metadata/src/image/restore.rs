@@ -31,7 +31,7 @@ pub struct RestoredCluster {
 }
 
 /// Where the partitions of a topic get their records from. For a copy of a topic, it is kept as long as the copy.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Debug)]
 pub struct TopicRestore {
     pub origin: RestoreOrigin,
     /// The topic in the backup.
@@ -40,7 +40,12 @@ pub struct TopicRestore {
     pub allow_missing: bool,
     /// Partitions that were outdated at the restore point may lack their last records.
     pub allow_outdated: bool,
+    /// The records come from the trash instead. Of `origin`, only the time matters.
+    pub trash: Option<Arc<v1::TrashRestore>>,
 }
+
+// The generated `TrashRestore` lacks `Eq`, but contains only integers.
+impl Eq for TopicRestore {}
 
 impl RestoredCluster {
     pub fn to_record(&self) -> v1::RestoredClusterRecord {
@@ -147,6 +152,7 @@ impl Image {
             topic: topic_id(&record.source_topic_id)?,
             allow_missing: record.allow_missing,
             allow_outdated: record.allow_outdated,
+            trash: record.trash.clone().map(Arc::new),
         };
         self.topic_restores.insert(id, Arc::new(restore));
         self.raise_level_in_use(BACKUP_LEVEL);
@@ -175,5 +181,6 @@ pub(crate) fn topic_restore_record(id: TopicId, restore: Option<&TopicRestore>) 
             .unwrap_or_default(),
         allow_missing: restore.is_some_and(|restore| restore.allow_missing),
         allow_outdated: restore.is_some_and(|restore| restore.allow_outdated),
+        trash: restore.and_then(|restore| restore.trash.as_deref()).cloned(),
     })
 }

@@ -84,6 +84,7 @@ impl Image {
             .chain(self.restore_records())
             .chain(self.mirror_records())
             .chain(self.moves_record())
+            .chain(self.trash.to_records())
             .chain(self.safeguards.to_records())
             .map(|record| v1::MetadataRecord { record: Some(record) })
     }

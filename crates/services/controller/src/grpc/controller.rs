@@ -278,6 +278,10 @@ impl Controller for Service {
         change!(self, request, RestoreCluster => Change)
     }
 
+    async fn purge_trash(&self, request: Request<v1::PurgeTrashRequest>) -> Answer<v1::ChangeReply> {
+        change!(self, request.into_inner(), PurgeTrash => Change)
+    }
+
     async fn restore_topic(
         &self,
         request: Request<v1::RestoreTopicRequest>,

@@ -297,14 +297,14 @@ fn only_a_replica_with_all_records_becomes_leader() {
 
     let replicas = new.partition(topic, 0).replicas.clone();
     assert_eq!(
-        restoring_broker(&new.image, new.partition(topic, 0)),
+        restoring_broker(&new.image, strom_types::TopicIdPartition::new(topic, 0)),
         Some(replicas[0])
     );
     let epoch = new.epoch(replicas[0].get());
     new.run(Command::ChangeBroker(BrokerChange::fence(replicas[0], epoch)))
         .expect("fenced");
     assert_eq!(
-        restoring_broker(&new.image, new.partition(topic, 0)),
+        restoring_broker(&new.image, strom_types::TopicIdPartition::new(topic, 0)),
         Some(replicas[1])
     );
     complete(&mut new, replicas[0].get(), topic, &[0]).expect("ignored");

@@ -19,7 +19,7 @@ const DELETE_ON_DISABLE: (&str, &str) = ("remote.log.delete.on.disable", "true")
 const HOUR_MS: i64 = 3_600_000;
 
 /// A cluster whose controllers have tiered storage enabled.
-fn cluster(level: i32) -> World {
+pub(super) fn cluster(level: i32) -> World {
     let mut world = World::with_active(&[1, 2, 3]).at_level(level);
     let enabled = ("remote.log.storage.system.enable".into(), "true".into());
     world.settings.static_configs.extend([enabled]);
@@ -55,7 +55,7 @@ fn replace(world: &mut World, kind: Type, name: &str, configs: &[(&str, &str)]) 
     }
 }
 
-fn delete(world: &mut World, id: TopicId) {
+pub(super) fn delete(world: &mut World, id: TopicId) {
     let request = v1::DeleteTopicsRequest {
         topics: vec![v1::TopicName {
             topic_id: topic_id_bytes(id),
@@ -76,7 +76,11 @@ fn forget(world: &mut World, epoch: i64, ids: &[TopicId]) -> Result<Reply, v1::S
     }))
 }
 
-fn set_level(world: &mut World, level: i32, upgrade_type: UpgradeType) -> Result<Reply, v1::ServiceError> {
+pub(super) fn set_level(
+    world: &mut World,
+    level: i32,
+    upgrade_type: UpgradeType,
+) -> Result<Reply, v1::ServiceError> {
     world.run(Command::UpdateFeatures {
         request: v1::UpdateFeaturesRequest {
             updates: vec![v1::FeatureUpdate {
@@ -98,7 +102,7 @@ fn removed(image: &Image) -> Vec<(String, i32, i64)> {
 }
 
 /// The image that a snapshot restores.
-fn restored(image: &Image) -> Image {
+pub(super) fn restored(image: &Image) -> Image {
     Image::from_records(image.index, image.to_records()).expect("rebuilds")
 }
 
