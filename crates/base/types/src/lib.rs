@@ -38,7 +38,7 @@ pub use identity::{Identity, Role, UnknownIdentity};
 pub use ids::{
     BrokerId, DirectoryIndex, NodeId, ProducerEpoch, ProducerId, TopicId, TopicIdPartition, kafka_uuid,
 };
-pub use mutant::Mutant;
+pub use mutant::ProcessMutant;
 pub use plural::quantity;
 pub use producer_order::{AdmittedBatch, FailedBatch, ProducerBatch, ProducerOrder, leaves_gap};
 pub use time::{Mono, WallMs};

@@ -2,7 +2,7 @@
 
 /// A process without one of its safeguards. Only builds with debug assertions can become one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mutant {
+pub enum ProcessMutant {
     NoLineage,
     NoSafeMode,
     NoClusterSettings,
@@ -11,7 +11,7 @@ pub enum Mutant {
     NoManifestId,
 }
 
-impl Mutant {
+impl ProcessMutant {
     /// Whether the environment names this mutant. The answer never changes in a process, so cores may depend on it.
     #[cfg(debug_assertions)]
     pub fn is_active(self) -> bool {
@@ -19,12 +19,12 @@ impl Mutant {
 
         static ACTIVE: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("CHAOS_MUTANT").ok());
         let name = match self {
-            Mutant::NoLineage => "lineage",
-            Mutant::NoSafeMode => "safe-mode",
-            Mutant::NoClusterSettings => "cluster-settings",
-            Mutant::NoClusterTime => "cluster-time",
-            Mutant::NoStoreId => "store-id",
-            Mutant::NoManifestId => "manifest-id",
+            ProcessMutant::NoLineage => "lineage",
+            ProcessMutant::NoSafeMode => "safe-mode",
+            ProcessMutant::NoClusterSettings => "cluster-settings",
+            ProcessMutant::NoClusterTime => "cluster-time",
+            ProcessMutant::NoStoreId => "store-id",
+            ProcessMutant::NoManifestId => "manifest-id",
         };
         ACTIVE.as_deref() == Some(name)
     }

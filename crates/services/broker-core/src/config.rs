@@ -7,7 +7,7 @@ use strom_config::{BrokerLayers, ConfigMap, RemoteLimits, Scope, registry, vote_
 use strom_metadata::Image;
 use strom_settings::{Settings, memory_limit};
 use strom_types::datetime::parse;
-use strom_types::{BrokerId, Mutant, Role, WallMs};
+use strom_types::{BrokerId, ProcessMutant, Role, WallMs};
 use thiserror::Error;
 
 const MIB: u64 = 1024 * 1024;
@@ -149,7 +149,7 @@ pub fn restore_time(settings: &Settings) -> Result<Option<WallMs>, InvalidRestor
 
 /// Whether nothing is deleted automatically. Only its key protects a cluster that was restored below feature level 10.
 pub(crate) fn pauses_deletion(settings: &Settings, image: &Image) -> bool {
-    image.safeguards().is_safe_mode() && !Mutant::NoSafeMode.is_active()
+    image.safeguards().is_safe_mode() && !ProcessMutant::NoSafeMode.is_active()
         || image.is_paused_by_restore_key() && settings.text("strom.restore.from").is_some()
 }
 

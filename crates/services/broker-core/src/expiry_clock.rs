@@ -9,7 +9,7 @@ use strom_locks::RwLock;
 use strom_metadata::CLOCK_SKEW_MS_MAX;
 use strom_proto::v1;
 use strom_tasks::Clock;
-use strom_types::{ExpiryHold, Mono, Mutant, WallMs};
+use strom_types::{ExpiryHold, Mono, ProcessMutant, WallMs};
 use tracing::{info, warn};
 
 use local_clock::{LocalClock, mono_ms};
@@ -129,7 +129,7 @@ impl ExpiryClock {
 
     /// The time for expiry, which is never later than this broker's clock. Read [`hold`](Self::hold) afterwards.
     pub fn now(&self) -> WallMs {
-        if !self.state.read().needs_cluster_time || Mutant::NoClusterTime.is_active() {
+        if !self.state.read().needs_cluster_time || ProcessMutant::NoClusterTime.is_active() {
             return self.local.now();
         }
         let (own, other) = self.read();

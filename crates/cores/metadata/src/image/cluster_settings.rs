@@ -2,7 +2,7 @@
 
 use strom_config::{ConfigMap, Dispute, DynamicVotes, Vote, disputes};
 use strom_proto::v1;
-use strom_types::{BrokerId, Mutant, Role};
+use strom_types::{BrokerId, ProcessMutant, Role};
 
 use super::{ConfigResource, Image};
 use crate::features::CLUSTER_SETTINGS_LEVEL;
@@ -17,7 +17,7 @@ impl Image {
     pub fn voted_settings_of(&self, broker: BrokerId) -> Option<&ConfigMap> {
         self.vote_of(Role::Broker, broker.get())
             .and(self.voted_settings())
-            .filter(|_| !Mutant::NoClusterSettings.is_active())
+            .filter(|_| !ProcessMutant::NoClusterSettings.is_active())
     }
 
     /// The result of the votes that are dynamic values of single brokers.

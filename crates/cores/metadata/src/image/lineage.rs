@@ -2,7 +2,7 @@
 
 use imbl::Vector;
 use strom_proto::v1;
-use strom_types::{MetadataOffset, MetadataPosition, Mutant};
+use strom_types::{MetadataOffset, MetadataPosition, ProcessMutant};
 
 /// Earlier leaderships are forgotten.
 const LEADERSHIPS_MAX: usize = 1_000;
@@ -35,7 +35,7 @@ impl Lineage {
     /// Whether this history has the entry, or may have forgotten it. Unlike the active controller's, it may be outdated.
     pub fn includes(&self, seen: MetadataPosition) -> bool {
         self.last.is_some_and(|last| seen.index <= last.index) && !self.lacks(seen)
-            || Mutant::NoLineage.is_active()
+            || ProcessMutant::NoLineage.is_active()
     }
 
     /// Whether there are entries, and this history is known to have all of them.
@@ -56,7 +56,7 @@ impl Lineage {
         is_former
             && self.reaches(seen)
             && !self.former.iter().rev().any(includes)
-            && !Mutant::NoLineage.is_active()
+            && !ProcessMutant::NoLineage.is_active()
     }
 
     /// A leadership begins at `index`. If it is the first one, nodes may have seen earlier entries, unless the cluster

@@ -20,7 +20,7 @@ use strom_metadata::SAFE_MODE_LEVEL;
 use strom_object_store::{Access, Error, ObjectStore};
 use strom_proto::v1;
 use strom_tasks::Shutdown;
-use strom_types::Mutant;
+use strom_types::ProcessMutant;
 use strom_types::datetime::rfc3339;
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -104,7 +104,7 @@ impl StoreIdentity {
         match image.feature_level() {
             _ if self.broker.context().lease().awaits_recovery() => StoreRequirement::Recovery,
             _ if !self.broker.epoch().is_registered_by(image.index) => StoreRequirement::Unknown,
-            _ if Mutant::NoStoreId.is_active() => StoreRequirement::Nothing,
+            _ if ProcessMutant::NoStoreId.is_active() => StoreRequirement::Nothing,
             ..SAFE_MODE_LEVEL => StoreRequirement::Nothing,
             _ => StoreRequirement::Marker {
                 id: image.safeguards().store_id,

@@ -11,7 +11,7 @@ use strom_log::LogError;
 use strom_metadata::SAFE_MODE_LEVEL;
 use strom_remote_log::{Config, ConfirmedCopies, Event, Leadership, RemoteLog, RemoteMode};
 use strom_tasks::{Shutdown, random_id};
-use strom_types::{LeaderEpoch, Offset, WallMs};
+use strom_types::{ProcessMutant, LeaderEpoch, Offset, WallMs};
 use tracing::{debug, warn};
 
 use super::{PartitionChange, RemoteLogs, local_log};
@@ -31,7 +31,7 @@ impl RemoteLogs {
         let image = (self.inner.images)();
         let settings = RemoteSettings {
             backups: partitions.backup_use(&image),
-            has_witness: image.feature_level() >= SAFE_MODE_LEVEL,
+            has_witness: image.feature_level() >= SAFE_MODE_LEVEL && !ProcessMutant::NoManifestId.is_active(),
             lost_before: self.lost_before(),
         };
         for change in changed.iter().take_while(|_| !stop.is_triggered()) {

@@ -7,7 +7,7 @@ use strom_grpc_client::{CallError, RetrySafety};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_remote_log::ManifestWitness;
-use strom_types::{MetadataPosition, Mutant, TopicId, TopicIdPartition};
+use strom_types::{MetadataPosition, TopicId, TopicIdPartition};
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -35,7 +35,6 @@ impl RemoteLogs {
         manifests: &ManifestReader,
     ) -> Result<NewestManifest, RequestError> {
         let witness = self.witness(manifests.partition).map(|witness| witness.id);
-        let witness = witness.filter(|_| !Mutant::NoManifestId.is_active());
         let newest = manifests.newest(witness).await?;
         if let NewestManifest::Read(Some(manifest)) = &newest
             && let Some(position) = manifest.provenance.position
