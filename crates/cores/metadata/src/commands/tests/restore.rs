@@ -387,6 +387,7 @@ fn copy(
         validate_only,
         allow_missing: true,
         allow_outdated: false,
+        trash: None,
     };
     let created = match world.run(Command::RestoreTopic(Box::new(request))) {
         Ok(Reply::CreateTopics(reply)) => code(reply.results[0].error.as_ref()),

@@ -1,6 +1,6 @@
 //! Tests of trashed topics, purges, and restores from the trash.
 
-use strom_proto::convert::{partition_key, topic_id_bytes};
+use strom_proto::convert::topic_id_bytes;
 use strom_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition, WallMs};
 
 use super::super::trash::RECORDS_MAX;
@@ -90,7 +90,10 @@ fn complete(world: &mut World, broker_id: i32) {
     let request = v1::CompleteRestoreRequest {
         broker_id,
         broker_epoch: world.epoch(broker_id).get(),
-        partitions: vec![partition_key(copy())],
+        partitions: vec![v1::RestoredPartition {
+            topic_id: topic_id_bytes(copy().topic_id),
+            ..Default::default()
+        }],
         ..Default::default()
     };
     world.run(Command::CompleteRestore(request)).unwrap();

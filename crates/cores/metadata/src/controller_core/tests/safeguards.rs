@@ -351,3 +351,22 @@ fn an_automatic_unclean_election_waits_for_the_end_of_safe_mode() {
     world.compare_logs(topic, &[(2, 5)]);
     assert_eq!(world.state(topic, 0), (2, vec![2], vec![]));
 }
+
+#[test]
+fn the_controller_forgets_a_trashed_topic_by_the_cluster_time() {
+    let mut world = World::with_active(&[1]).at_level(SAFE_MODE_LEVEL);
+    let time = Record::ClusterTime(v1::ClusterTimeRecord::default());
+    let trashed = Record::TrashedTopic(v1::TrashedTopicRecord {
+        topic_id: uuid_bytes(7),
+        retention_ms: 1_500,
+        ..Default::default()
+    });
+    for record in [Some(time), Some(trashed)] {
+        world.image.apply_one(&v1::MetadataRecord { record }).unwrap();
+    }
+    let mut node = started(&world.image, 100);
+    for (ms, trashed) in [(1_000, 1), (2_000, 0)] {
+        node.commit_all(ms);
+        assert_eq!(node.image.trashed_topics().count(), trashed);
+    }
+}
