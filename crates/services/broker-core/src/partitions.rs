@@ -17,6 +17,7 @@ mod strays;
 mod survey;
 #[cfg(test)]
 mod testing;
+mod trash;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -38,6 +39,7 @@ use dir_moves::DirMoves;
 use reassignments::Reassignments;
 pub use replica_events::{broker_state, metadata_applied};
 use restoring_logs::RestoringLogs;
+use trash::TrashRules;
 
 pub struct Partitions {
     config: Arc<BrokerConfig>,
@@ -57,6 +59,7 @@ pub struct Partitions {
     dir_moves: DirMoves,
     reassignments: Reassignments,
     restoring: RestoringLogs,
+    trash: TrashRules,
     /// The mirrors whose states the partitions have.
     mirrors: Mutex<Arc<Mirrors>>,
     /// The topics whose partitions know that their deletion is pending.
@@ -71,6 +74,7 @@ impl Partitions {
         context: Arc<BrokerContext>,
     ) -> Self {
         let partitions = Partitions {
+            trash: TrashRules::new(config.clone(), dirs.clone()),
             config,
             broker_epoch,
             dirs,
@@ -127,6 +131,9 @@ impl Partitions {
         self.context.emit(PartitionEvent::MetadataChanged(change.clone()));
         if self.may_have_lost_metadata(change) {
             self.dirs.keep_strays();
+        }
+        if self.broker_epoch.is_registered_by(image.index) {
+            self.trash.follow(image, self.context.lease());
         }
         self.apply_mirrors(image);
         self.apply_pending_deletions(image);
@@ -197,16 +204,7 @@ impl Partitions {
                 .collect();
             self.keep_moved_logs(image, &moved);
         }
-        self.delete_logs(&keys);
-    }
-
-    fn delete_logs(&self, keys: &[TopicIdPartition]) {
-        if keys.is_empty() {
-            return;
-        }
-        if let Err(error) = self.dirs.delete_logs(keys) {
-            warn!(logs = keys.len(), %error, "cannot delete logs");
-        }
+        self.trash.remove_logs(image, &keys);
     }
 
     /// Creates or updates a replica.

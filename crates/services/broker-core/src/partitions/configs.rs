@@ -11,10 +11,11 @@ use strom_config::{
     BalancerConfig, BrokerLayers, Durability, Effective, RemoteLogMode, TopicBackup, TopicConfig,
 };
 use strom_log::LogConfig;
-use strom_metadata::{BACKUP_LEVEL, ConfigResource, Delta, Image, TopicImage};
+use strom_metadata::{BACKUP_LEVEL, ConfigResource, Delta, Image, TopicImage, trash_retention_ms};
 use strom_types::TopicId;
 
 use super::Partitions;
+use crate::config::BrokerConfig;
 use crate::expiry_clock::CoordinatorRetention;
 
 impl Partitions {
@@ -38,9 +39,8 @@ impl Partitions {
             })
             .collect();
         if delta.cluster {
-            // A new feature level puts the configs for tiered storage into effect.
-            let tiered = image.topics().filter(|topic| topic.may_have_remote_data);
-            topics.extend(tiered.map(|topic| topic.id));
+            // A new feature level puts the configs for tiered storage and the trash into effect.
+            topics.extend(image.topics().map(|topic| topic.id));
         }
         if all {
             let reserve = self.with_layers(image, |layers| {
@@ -135,6 +135,7 @@ impl Partitions {
             durability,
             remote_log,
             backup,
+            trash_retention_ms: trash_retention_ms(image, topic, config.trash_retention_ms).cast_signed(),
             history: image.safeguards().witnesses.history(topic),
             ..config
         })
@@ -147,6 +148,7 @@ impl Partitions {
             segment_ms: topic.max_segment_ms(),
             segment_jitter_ms: topic.segment_jitter_ms,
             file_delete_delay_ms: topic.file_delete_delay_ms,
+            trash_retention_ms: u64::try_from(topic.trash_retention_ms).unwrap_or(0),
             index_interval_bytes: size(topic.index_interval_bytes),
             segment_index_bytes: size(topic.segment_index_bytes),
             producer_id_expiration_ms: self.with_layers(image, |layers| {
@@ -190,13 +192,21 @@ impl Partitions {
     }
 
     pub fn with_layers<R>(&self, image: &Image, read: impl FnOnce(BrokerLayers<'_>) -> R) -> R {
-        let broker = image.dynamic_layer_of(self.config.broker_id);
-        let default = image.config_map(&ConfigResource::BrokerDefault);
-        read(BrokerLayers {
-            dynamic_broker: &broker,
-            dynamic_default: &default,
-            voted: image.voted_settings_of(self.config.broker_id),
-            static_broker: self.config.settings.static_layer(),
-        })
+        with_layers(&self.config, image, read)
     }
+}
+
+pub(super) fn with_layers<R>(
+    config: &BrokerConfig,
+    image: &Image,
+    read: impl FnOnce(BrokerLayers<'_>) -> R,
+) -> R {
+    let broker = image.dynamic_layer_of(config.broker_id);
+    let default = image.config_map(&ConfigResource::BrokerDefault);
+    read(BrokerLayers {
+        dynamic_broker: &broker,
+        dynamic_default: &default,
+        voted: image.voted_settings_of(config.broker_id),
+        static_broker: config.settings.static_layer(),
+    })
 }

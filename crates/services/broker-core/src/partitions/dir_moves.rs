@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use tracing::warn;
 
 use super::Partitions;
+use super::trash::leftover_disposal;
 use crate::partition::Partition;
 
 #[derive(Default)]
@@ -171,7 +172,7 @@ impl Partitions {
         if targets.get(&key) == Some(&dir.index()) || self.get(key).is_some_and(is_in_use) {
             return Ok(());
         }
-        dir.delete_logs(&[key])
+        dir.trash_logs(&[(key, leftover_disposal(dir, key))])
     }
 
     /// Removes the copies of cancelled moves.

@@ -18,6 +18,7 @@ impl Partitions {
             exchange.promise(timeline);
             if exchange.awaits_recovery() {
                 self.context.expiry_clock().follow_recovery(true);
+                self.trash.follow_recovery(true);
                 self.pause_stray_deletion(true);
             }
         });

@@ -55,7 +55,11 @@ impl Partitions {
         let is_gone = |key: &&TopicIdPartition| self.assigned(image, **key).is_none();
         let gone: Vec<_> = restoring.keys().filter(is_gone).copied().collect();
         restoring.retain(|key, _| !gone.contains(key));
-        self.delete_logs(&gone);
+        if !gone.is_empty()
+            && let Err(error) = self.dirs.delete_logs(&gone)
+        {
+            warn!(logs = gone.len(), %error, "cannot delete logs");
+        }
     }
 
     /// The partitions of this broker that are being restored, here or on another broker, in ascending order.

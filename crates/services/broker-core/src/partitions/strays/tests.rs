@@ -1,6 +1,7 @@
 //! Tests which logs are set aside as stray logs, and which must not be.
 
 mod recoveries;
+mod trash;
 
 use std::path::Path;
 use std::sync::Arc;

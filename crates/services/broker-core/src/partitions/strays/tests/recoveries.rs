@@ -2,10 +2,10 @@
 
 use super::*;
 
-const ALL: &[(u8, &[i32])] = &[(KEPT, &[1, 2]), (DELETED, &[1, 2]), (MOVED, &[1, 2])];
+pub(super) const ALL: &[(u8, &[i32])] = &[(KEPT, &[1, 2]), (DELETED, &[1, 2]), (MOVED, &[1, 2])];
 
 /// `ends` are the last indexes of the leaderships.
-fn with_lineage(ends: &[u64], topics: &[(u8, &[i32])], more: Option<Record>) -> Image {
+pub(super) fn with_lineage(ends: &[u64], topics: &[(u8, &[i32])], more: Option<Record>) -> Image {
     let base = image(CLUSTER, *ends.last().unwrap(), topics);
     let ends = ends
         .iter()
