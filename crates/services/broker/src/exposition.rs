@@ -193,7 +193,7 @@ fn write_disks(dirs: &LogDirs, out: &mut SeriesWriter<'_>) -> fmt::Result {
     let spaces: Vec<_> = dirs
         .online()
         .filter_map(|dir| {
-            let space = DiskSpace::of(dir.path())?;
+            let space = DiskSpace::of(dir)?;
             Some((dir.path().display().to_string(), space))
         })
         .collect();
@@ -208,5 +208,28 @@ fn write_disks(dirs: &LogDirs, out: &mut SeriesWriter<'_>) -> fmt::Result {
         "strom_disk_total_bytes",
         "Size in bytes of the file system of a log directory",
         total,
+    )?;
+    write_trash(dirs, out)
+}
+
+fn write_trash(dirs: &LogDirs, out: &mut SeriesWriter<'_>) -> fmt::Result {
+    let all = Vec::from_iter(
+        dirs.online()
+            .map(|dir| (dir.path().display().to_string(), dir.trash())),
+    );
+    let labelled = || {
+        all.iter()
+            .map(|(path, trash)| ([("directory", path.as_str())], trash))
+    };
+    out.gauges(
+        "strom_trash_bytes",
+        "Bytes of deleted records in the trash of a log directory",
+        labelled().map(|(labels, trash)| (labels, i64::try_from(trash.bytes()).unwrap_or(i64::MAX))),
+    )?;
+    out.counters(
+        "strom_trash_evicted_bytes",
+        "Bytes that left the trash early to make room, except those of routine retention",
+        None,
+        labelled().map(|(labels, trash)| (labels, trash.evicted_early_bytes())),
     )
 }

@@ -8,7 +8,7 @@ use strom_types::human_bytes;
 
 use crate::facts::{BrokerFacts, DirectoryFacts};
 use crate::finding::FindingKind::{FailedDirectory, FullDisk, NearlyFullDisk, SlowDisk};
-use crate::finding::Severity::{Failure, Warning};
+use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::text::sentence;
 
@@ -93,5 +93,13 @@ pub(super) fn strained_disks(id: i32, broker: &BrokerFacts, status: Option<&Node
             .evidence(space(path, *known))
             .advice(MORE_ROOM)
     }));
+    if findings.iter().all(|finding| finding.kind == SlowDisk) {
+        findings.extend(problems(status, Kind::EvictedTrash).next().map(|problem| {
+            finding(Notice, NearlyFullDisk, "too full to keep deleted records")
+                .evidence(sentence(&problem.detail))
+                .symptom("This broker can no longer restore these records.")
+                .advice(MORE_ROOM)
+        }));
+    }
     findings
 }

@@ -286,3 +286,21 @@ fn the_refusals_of_all_gateways_add_up() {
     let command = "strom acl add --allow-principal=User:bob --operation=WRITE --topic='a b'";
     assert_eq!(diagnose(&facts)[0].command.as_deref(), Some(command));
 }
+
+#[test]
+fn an_early_eviction_from_the_trash_is_a_notice_unless_the_disk_is_full() {
+    let mut facts = healthy();
+    for (kind, cause) in [
+        (
+            node_problem::Kind::EvictedTrash,
+            "Notice: The disk of broker 1 is too full to keep deleted records",
+        ),
+        (
+            node_problem::Kind::FullDisk,
+            "Failure: The disk of broker 1 is full",
+        ),
+    ] {
+        status(&mut facts, 1).problems.push(problem(kind));
+        assert_eq!(causes(&facts), [cause]);
+    }
+}

@@ -23,7 +23,7 @@ pub(super) fn describe(
         let here = hosted
             .iter()
             .filter(|partition| partition.log().data_dir() == dir.path());
-        let space = DiskSpace::of(dir.path());
+        let space = DiskSpace::of(dir);
         v1::LogDirDescription {
             error: 0,
             path: dir.path().display().to_string(),

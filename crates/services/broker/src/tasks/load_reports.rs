@@ -88,7 +88,7 @@ async fn send(broker: &Broker, rate: Option<u64>) -> bool {
 }
 
 fn load_of(broker: &Broker, dir: &LogDir) -> Option<v1::DirectoryLoad> {
-    let space = DiskSpace::of(dir.path())?;
+    let space = DiskSpace::of(dir)?;
     let image = broker.metadata().image();
     let is_in_sync = |key| {
         image

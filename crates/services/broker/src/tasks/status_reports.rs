@@ -11,7 +11,7 @@ use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::{ConfiguredKeys, NodeProblem, NodeStatus};
 use strom_tasks::Shutdown;
 use strom_telemetry::CertificateExpiries;
-use strom_types::{human_duration, quantity};
+use strom_types::{Mono, human_bytes, human_duration, quantity};
 
 /// The limit of the alert StromFsyncSlow.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
@@ -22,12 +22,15 @@ const FEW_SYNCS_MIN: Duration = Duration::from_secs(5);
 const REPORTS_AVERAGED: usize = 6;
 /// Limits the size of a report.
 const DAMAGED_LOGS_MAX: usize = 8;
+/// An early eviction from the trash is reported for this time.
+const EVICTION_REPORTED: Duration = Duration::from_secs(3_600);
 const STALL_MIN: Duration = Duration::from_secs(3);
 
 pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpiries, shutdown: Shutdown) {
     let (controller, metadata) = (broker.controller().clone(), broker.metadata().clone());
     let reporter = StatusReporter::new(controller, metadata, certificates, broker.clock().clone());
     let mut syncs = RecentSyncs::default();
+    let mut evictions = vec![RecentEvictions::default(); broker.dirs().all().len()];
     let names = configured_keys(broker.config().settings.static_layer());
     let status = || {
         let slow = syncs.slow_average(broker.metrics().sync_totals());
@@ -42,6 +45,7 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
         .into_iter();
         let others = others.filter_map(|(kind, detail)| Some(problem(kind, Path::new(""), detail?)));
         let others = others.chain(damage_problems(&broker));
+        let others = others.chain(trash_problems(&broker, &mut evictions));
         NodeStatus {
             broker_id: Some(broker.id().get()),
             rack: broker.config().rack.clone().unwrap_or_default(),
@@ -133,6 +137,42 @@ fn damage_problems(broker: &Broker) -> Vec<NodeProblem> {
     unrepaired.take(DAMAGED_LOGS_MAX).chain(set_aside).collect()
 }
 
+/// A disk without room for a trash is reported only once that has cost records.
+fn trash_problems(broker: &Broker, evictions: &mut [RecentEvictions]) -> Vec<NodeProblem> {
+    let dirs = broker.dirs().all().iter().zip(evictions);
+    let problems = dirs.filter_map(|(dir, recent)| {
+        let bytes = recent.bytes(dir.trash().evicted_early_bytes(), broker.clock().mono())?;
+        let detail = format!(
+            "{} of deleted records left the trash of {} early",
+            human_bytes(bytes),
+            dir.path().display()
+        );
+        Some(problem(Kind::EvictedTrash, dir.path(), detail))
+    });
+    problems.collect()
+}
+
+#[derive(Clone, Default)]
+struct RecentEvictions {
+    total_bytes: u64,
+    /// The total before the evictions that are being reported.
+    earlier_bytes: u64,
+    last: Option<Mono>,
+}
+
+impl RecentEvictions {
+    fn bytes(&mut self, total_bytes: u64, now: Mono) -> Option<u64> {
+        if total_bytes > self.total_bytes {
+            (self.total_bytes, self.last) = (total_bytes, Some(now));
+        }
+        if now.since(self.last?) >= EVICTION_REPORTED {
+            self.earlier_bytes = self.total_bytes;
+            return None;
+        }
+        Some(self.total_bytes - self.earlier_bytes)
+    }
+}
+
 /// The number and the time of all syncs, at each of the last reports.
 #[derive(Default)]
 struct RecentSyncs(VecDeque<(u64, Duration)>);
@@ -153,6 +193,15 @@ impl RecentSyncs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_eviction_is_reported_for_an_hour() {
+        let (mut evictions, start) = (RecentEvictions::default(), Mono(0));
+        assert_eq!(evictions.bytes(0, start), None);
+        assert_eq!(evictions.bytes(5, start), Some(5));
+        assert_eq!(evictions.bytes(5, start + EVICTION_REPORTED), None);
+        assert_eq!(evictions.bytes(7, start + EVICTION_REPORTED), Some(2));
+    }
 
     #[test]
     fn only_recent_syncs_count_and_not_a_single_one() {
