@@ -1,0 +1,243 @@
+//! Examples of copies, and a model of a replica whose records are deleted, replaced and moved.
+
+use strom_types::TopicId;
+
+use super::*;
+
+fn key() -> TopicIdPartition {
+    TopicIdPartition::new(TopicId::ZERO, 0)
+}
+
+fn held(id: u64, reason: Reason, offsets: Range<Offset>) -> DirectoryEntry {
+    let entry = TrashEntry {
+        id: EntryId(id),
+        partition: key(),
+        topic: "orders".into(),
+        reason,
+        original_start: offsets.start,
+        log_end: offsets.end,
+        offsets,
+        last_epoch: LeaderEpoch(0),
+        bytes: 1,
+        deleted_at: WallMs(0),
+        deleted_uptime_ms: 0,
+        retention_ms: 1,
+        follows_config_change: false,
+    };
+    DirectoryEntry { dir: 0, entry, remaining_ms: 1 }
+}
+
+fn trash(entries: &[(Reason, Range<Offset>)], live: Option<Range<Offset>>) -> PartitionTrash {
+    let entries = entries.iter().zip(1..);
+    PartitionTrash {
+        entries: entries.map(|((reason, offsets), id)| held(id, *reason, offsets.clone())).collect(),
+        live: live.map(|offsets| LiveLog {
+            epochs: vec![(LeaderEpoch(0), offsets.start)],
+            offsets,
+            bytes: 1,
+        }),
+        ..Default::default()
+    }
+}
+
+fn copies(trash: &PartitionTrash) -> Vec<v1::TrashCopy> {
+    trash.copies(BrokerId(1), key(), "orders")
+}
+
+/// The start, the end of the deleted records, the end, and whether there are gaps.
+fn extents(trash: &PartitionTrash) -> Vec<(Offset, Offset, Offset, bool)> {
+    let extent = |copy: v1::TrashCopy| {
+        let source = copy.source.unwrap();
+        (source.start_offset, copy.deleted_end_offset, source.end_offset, copy.has_gaps)
+    };
+    copies(trash).into_iter().map(extent).collect()
+}
+
+#[test]
+fn cuts_continue_in_the_live_log_or_the_deleted_topic() {
+    let cuts = [0..10, 10..20].map(|offsets| (Reason::StartAdvanced, offsets));
+    assert_eq!(extents(&trash(&cuts, Some(20..30))), [(0, 20, 30, false)]);
+    assert_eq!(extents(&trash(&cuts, Some(25..30))), [(0, 20, 30, true)]);
+    for (reason, end) in [(Reason::TopicDeleted, 30), (Reason::Moved, 20)] {
+        let mut trash = trash(&cuts, None);
+        trash.entries.push(held(3, reason, 20..30));
+        assert_eq!(extents(&trash), [(0, 20, end, false), (20, 30, 30, false)]);
+    }
+}
+
+#[test]
+fn a_restore_prefers_originals_and_follows_records_into_the_trash() {
+    let mut trash = trash(&[(Reason::Compacted, 10..20)], Some(0..30));
+    let source = copies(&trash).remove(0).source.unwrap();
+    let locate = |trash: &PartitionTrash| {
+        let located = [0, 10, 20].map(|offset| trash.locate(Reason::Compacted, &source, offset));
+        located.map(|range| (range.location, range.end))
+    };
+    let entry = |id| RecordLocation::Entry { dir: 0, id: EntryId(id) };
+    let live = RecordLocation::LiveLog;
+    assert_eq!(locate(&trash), [(live, 10), (entry(1), 20), (live, 30)]);
+    trash.live = None;
+    trash.entries.push(held(2, Reason::Moved, 0..30));
+    assert_eq!(locate(&trash), [(entry(2), 10), (entry(1), 20), (entry(2), 30)]);
+    assert!(!trash.has_lost_originals(Reason::Compacted, &source));
+    trash.entries.remove(0);
+    assert!(trash.has_lost_originals(Reason::Compacted, &source));
+}
+
+#[test]
+fn records_that_have_left_only_the_disk_are_not_deleted() {
+    let mut trash = trash(&[(Reason::StartAdvanced, 0..20)], Some(20..30));
+    trash.tiered_start = Some(0);
+    assert!(copies(&trash).is_empty());
+    trash.tiered_start = Some(5);
+    assert_eq!(extents(&trash), [(0, 5, 30, false)]);
+}
+
+#[test]
+fn a_deleted_tiered_topic_needs_the_bucket_and_a_disk() {
+    let mut trash = trash(&[(Reason::TopicDeleted, 20..30)], None);
+    (trash.tiered_start, trash.is_bucket_unknown) = (Some(0), true);
+    assert_eq!(extents(&trash), [(20, 30, 30, true)]);
+    trash.bucket.push(BucketRange {
+        reason: Reason::TopicDeleted,
+        offsets: 0..25,
+        deleted_end: 25,
+        last_epoch: LeaderEpoch(0),
+        bytes: 1,
+        deleted_at: WallMs(0),
+        remaining_ms: 1,
+    });
+    assert_eq!(extents(&trash), [(0, 30, 30, false)]);
+    trash.entries.clear();
+    assert_eq!(extents(&trash), [(0, 25, 25, true)]);
+}
+
+/// A record is the epoch of the leader that wrote it.
+#[derive(Default)]
+struct ReplicaModel {
+    random: u64,
+    /// The true history, from offset 0.
+    records: Vec<i32>,
+    start: Offset,
+    compacted: Offset,
+    epoch: i32,
+    dir: usize,
+    entries: Vec<DirectoryEntry>,
+    /// The history at the time of each entry.
+    contents: std::collections::BTreeMap<EntryId, Vec<i32>>,
+    has_evicted: bool,
+}
+
+impl ReplicaModel {
+    fn pick(&mut self, low: Offset, high: Offset) -> Offset {
+        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        low + (self.random >> 33) as Offset % (high - low + 1)
+    }
+
+    fn end(&self) -> Offset {
+        self.records.len() as Offset
+    }
+
+    fn discard(&mut self, reason: Reason, offsets: Range<Offset>) {
+        if offsets.is_empty() && reason != Reason::TopicDeleted {
+            return;
+        }
+        let mut new = held((self.dir * 1_000 + self.contents.len() + 1) as u64, reason, offsets);
+        (new.dir, new.entry.log_end) = (self.dir, self.end());
+        new.entry.last_epoch = LeaderEpoch(self.epoch);
+        self.contents.insert(new.entry.id, self.records.clone());
+        self.entries.push(new);
+    }
+
+    fn elect(&mut self, end: Offset) {
+        self.records.truncate(end as usize);
+        (self.start, self.compacted) = (self.start.min(end), self.compacted.min(end));
+        self.epoch += 1;
+        self.records.push(self.epoch);
+    }
+
+    fn step(&mut self) {
+        let (start, end) = (self.start, self.end());
+        let (inside, anywhere) = (self.pick(start, end), self.pick(0, end));
+        match self.pick(0, 11) {
+            0 | 1 => {
+                self.discard(Reason::StartAdvanced, start..inside);
+                self.start = inside;
+            }
+            2 | 3 => {
+                self.discard(Reason::Compacted, self.compacted.max(start)..inside);
+                self.compacted = self.compacted.max(inside);
+            }
+            4 => self.elect(end),
+            5 => {
+                self.discard(Reason::Truncated, anywhere.max(start)..end);
+                self.elect(anywhere);
+            }
+            choice @ (6 | 7) => {
+                self.discard(Reason::Moved, start..end);
+                self.dir = self.pick(0, 2) as usize;
+                if choice == 7 {
+                    self.elect(anywhere);
+                }
+            }
+            8 if !self.entries.is_empty() => {
+                let at = self.pick(0, self.entries.len() as Offset - 1) as usize;
+                let offsets = &mut self.entries[at].entry.offsets;
+                offsets.start = (offsets.start + 2).min(offsets.end);
+                self.entries.drain(..usize::from(at == 0));
+                self.has_evicted = true;
+            }
+            _ => self.records.extend([self.epoch; 5]),
+        }
+    }
+
+    fn live(&self) -> LiveLog {
+        let offsets = self.start..self.end();
+        let epoch_at = |offset: Offset| LeaderEpoch(*self.records.get(offset as usize).unwrap_or(&self.epoch));
+        let mut epochs: Vec<_> = (offsets.start..=offsets.end).map(|at| (epoch_at(at), at)).collect();
+        epochs.dedup_by_key(|(epoch, _)| *epoch);
+        LiveLog { offsets, epochs, bytes: 1 }
+    }
+
+    fn check(&self, live: Option<LiveLog>, seed: u64) {
+        let trash = PartitionTrash {
+            entries: self.entries.clone(),
+            live,
+            ..Default::default()
+        };
+        let mut restorable_start = self.start;
+        for copy in copies(&trash).iter().filter(|copy| continues_in_log(copy.reason())) {
+            let source = copy.source.as_ref().unwrap();
+            assert_eq!(source.end_offset, self.end(), "seed {seed}");
+            assert!(self.has_evicted || !copy.has_gaps, "seed {seed}");
+            restorable_start = restorable_start.min(source.start_offset);
+            let mut next = source.start_offset;
+            while next < source.end_offset {
+                let range = trash.locate(copy.reason(), source, next);
+                let read = next as usize..range.end as usize;
+                match range.location {
+                    RecordLocation::Entry { id, .. } => {
+                        assert_eq!(self.contents[&id][read.clone()], self.records[read], "seed {seed}");
+                    }
+                    RecordLocation::LiveLog => assert!(next >= self.start, "seed {seed}"),
+                    _ => assert!(copy.has_gaps, "seed {seed}"),
+                }
+                next = range.end;
+            }
+        }
+        assert!(self.has_evicted || restorable_start == 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn copies_have_only_records_of_the_current_history() {
+    for seed in 0..500 {
+        let mut model = ReplicaModel { random: seed, ..Default::default() };
+        for _ in 0..30 {
+            model.step();
+            model.check(Some(model.live()), seed);
+        }
+        model.discard(Reason::TopicDeleted, model.start..model.end());
+        model.check(None, seed);
+    }
+}
