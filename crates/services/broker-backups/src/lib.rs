@@ -1,4 +1,5 @@
-//! A broker's part in backups: it uploads restore points, and restores partitions from them. See `OVERVIEW.md`.
+//! A broker's part in backups: it uploads restore points, and restores partitions from them or from the trash.
+//! See `OVERVIEW.md`.
 
 mod backup;
 mod newest_points;
@@ -6,4 +7,4 @@ mod restore;
 
 pub use backup::{Backup, BackupStore, DeletableEnd};
 pub use newest_points::newest_points;
-pub use restore::{BackupTopics, Restores};
+pub use restore::{BackupTopics, Restores, live_log};

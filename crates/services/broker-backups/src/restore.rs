@@ -1,4 +1,4 @@
-//! Restores partitions, topics and whole clusters from backups. `strom-backup-reader` reads them.
+//! Restores partitions, topics and whole clusters from backups, and topics from the trash.
 //!
 //! A partition that is being restored has no leader and no replica. Its first broker in service fills a log, ends its
 //! open transactions, and then asks the controllers to make it the leader. The other brokers copy the records from
@@ -17,7 +17,11 @@ mod placement;
 mod remote_segments;
 mod sources;
 mod topic_search;
+mod trash_filling;
 mod trash_objects;
+mod trash_reader;
+mod trash_sources;
+mod trash_space;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,8 +34,10 @@ use strom_tasks::Shutdown;
 use strom_types::TopicIdPartition;
 
 use sources::BackupSources;
+use trash_sources::SourcePins;
 
 pub use backup_topics::BackupTopics;
+pub use trash_sources::live_log;
 
 /// Pause before something that has failed is tried again.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
@@ -43,6 +49,7 @@ pub struct Restores {
     broker: Broker,
     peers: Peers,
     sources: Arc<BackupSources>,
+    pins: Arc<SourcePins>,
 }
 
 impl Restores {
@@ -52,12 +59,14 @@ impl Restores {
             broker,
             peers,
             sources,
+            pins: Arc::default(),
         }
     }
 
     pub async fn run(self, stop: Shutdown) {
         let restore = async {
-            tokio::join!(self.restore_cluster(), self.restore_partitions());
+            let pin = self.pins.follow_metadata(&self.broker);
+            tokio::join!(pin, self.restore_cluster(), self.restore_partitions());
         };
         tokio::select! {
             () = stop.cancelled() => {}

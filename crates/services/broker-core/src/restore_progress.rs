@@ -13,6 +13,8 @@ const SHOWN_MAX: usize = 3;
 pub struct RestoreProgress {
     /// Partitions whose logs this broker is filling or has to fill.
     partitions: AtomicU64,
+    /// How many of them come from the trash.
+    from_trash: AtomicU64,
     bytes: AtomicU64,
     /// By partition or other object, as operators know it.
     problems: Mutex<BTreeMap<String, String>>,
@@ -21,6 +23,10 @@ pub struct RestoreProgress {
 impl RestoreProgress {
     pub fn set_partitions(&self, count: usize) {
         self.partitions.store(count as u64, Ordering::Relaxed);
+    }
+
+    pub fn set_from_trash(&self, count: usize) {
+        self.from_trash.store(count as u64, Ordering::Relaxed);
     }
 
     pub fn add_bytes(&self, bytes: u64) {
@@ -57,7 +63,12 @@ impl RestoreProgress {
         if partitions == 0 && problems.is_empty() {
             return None;
         }
-        let mut text = format!("restoring {} from a backup", quantity(partitions, "partition"));
+        let source = match self.from_trash.load(Ordering::Relaxed) {
+            0 => "a backup",
+            count if count < partitions => "a backup and the trash",
+            _ => "the trash",
+        };
+        let mut text = format!("restoring {} from {source}", quantity(partitions, "partition"));
         for (what, problem) in problems.iter().take(SHOWN_MAX) {
             text.push_str(&format!("; {what}: {problem}"));
         }
@@ -87,6 +98,8 @@ mod tests {
             Some("restoring 2 partitions from a backup; orders-1: no access")
         );
         progress.solved("orders-1");
+        progress.set_from_trash(2);
+        assert_eq!(progress.describe().unwrap(), "restoring 2 partitions from the trash");
         progress.set_partitions(0);
         assert_eq!(progress.describe(), None);
     }

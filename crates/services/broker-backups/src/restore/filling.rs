@@ -1,4 +1,4 @@
-//! Fills the log of one partition with the records of a backup.
+//! Fills the log of one partition with the records of a backup, and appends those of the trash.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -169,7 +169,7 @@ impl LogFilling {
     }
 
     /// The records after the gap begin at `next_offset`.
-    async fn abort_transactions_before(&self, gap: Offset, next_offset: Offset) -> Result<(), RestoreError> {
+    pub(super) async fn abort_transactions_before(&self, gap: Offset, next_offset: Offset) -> Result<(), RestoreError> {
         let mut open = open_transactions(self.log.clone()).await?;
         open.retain(|producer| producer.txn_start_offset < gap);
         for producer in open {

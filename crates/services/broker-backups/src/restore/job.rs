@@ -1,4 +1,4 @@
-//! Fills the logs of partitions from the same restore point, and reports them to the controllers.
+//! Fills the logs of partitions from the same restore point or from the trash, and reports them to the controllers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::AssertUnwindSafe;
@@ -27,6 +27,8 @@ use super::filling::LogFilling;
 use super::losses::LossReporter;
 use super::open_transactions::{BackupTransactions, RestoredLog, open_transactions};
 use super::sources::RestoreError;
+use super::trash_filling::TrashFilling;
+use super::trash_space::{partitions_at_once, room_bytes};
 use super::{CALL_TIMEOUT, RETRY_PAUSE, Restores};
 
 /// Logs that are filled at the same time. Each uses about 16 MiB of memory.
@@ -43,7 +45,7 @@ pub(super) struct PendingPartition {
 }
 
 impl PendingPartition {
-    /// The partition in the backup.
+    /// The partition in the backup or the trash.
     fn source(&self) -> TopicIdPartition {
         TopicIdPartition::new(self.restore.topic, self.key.partition)
     }
@@ -130,6 +132,11 @@ impl RestoreJob {
         let Some(restore) = left.values().flatten().next().map(|first| first.restore.clone()) else {
             return Ok(());
         };
+        if restore.trash.is_some() {
+            let partitions = std::mem::take(left).into_values().flatten().collect();
+            Box::pin(self.fill_all_from_trash(partitions, &filled)).await;
+            return Ok(());
+        }
         let (backup, point) = self.restores.sources.find(&restore.origin).await?;
         let mut sources: VecDeque<TopicIdPartition> = left.keys().copied().collect();
         while !sources.is_empty() {
@@ -160,11 +167,72 @@ impl RestoreJob {
                 queue.push_back((pending, log.clone()));
             }
         }
+        self.prepare_logs(keys).await;
+        Mutex::new(queue)
+    }
+
+    async fn prepare_logs(&self, keys: Vec<TopicIdPartition>) {
         let broker = &self.restores.broker;
         let (partitions, image) = (broker.partitions().clone(), broker.metadata().image());
         // After a failure, each partition writes the file itself, and reports the error.
         let _ = spawn_blocking(move || partitions.prepare_restoring_logs(&image, &keys)).await;
-        Mutex::new(queue)
+    }
+
+    async fn fill_all_from_trash(&self, partitions: VecDeque<PendingPartition>, filled: &UnboundedSender<Arc<Log>>) {
+        let keys = partitions.iter().map(|pending| pending.key).collect();
+        self.prepare_logs(keys).await;
+        let broker = &self.restores.broker;
+        let room = broker.dirs().online().map(|dir| room_bytes(broker, dir)).min();
+        let (queue, at_once) = (Mutex::new(partitions), partitions_at_once(room.unwrap_or(0)));
+        join_all((0..at_once).map(|_| self.fill_trash_queue(&queue, filled))).await;
+    }
+
+    async fn fill_trash_queue(&self, queue: &Mutex<VecDeque<PendingPartition>>, filled: &UnboundedSender<Arc<Log>>) {
+        loop {
+            let Some(pending) = queue.lock().pop_front() else {
+                return;
+            };
+            match catch_panic(self.fill_from_trash(&pending)).await {
+                Ok(Some(log)) => drop(filled.send(log)),
+                outcome => self.end(pending.key, outcome.err().as_ref()),
+            }
+        }
+    }
+
+    /// Returns the log once it has all records. `None` if this broker no longer has to restore it.
+    async fn fill_from_trash(&self, pending: &PendingPartition) -> Result<Option<Arc<Log>>, RestoreError> {
+        let (restores, key) = (&self.restores, pending.key);
+        let (partitions, image) = (restores.broker.partitions().clone(), restores.broker.metadata().image());
+        let epoch = image.partition(key).map_or(LeaderEpoch(0), |state| state.leader_epoch);
+        let Some(restoring) = join(spawn_blocking(move || partitions.restoring_log(&image, key))).await? else {
+            return Ok(None);
+        };
+        // A partition without a source stays empty.
+        if !restoring.is_complete
+            && let Some(trash) = &pending.restore.trash
+            && let Some(source) = trash.sources.get(&key.partition)
+        {
+            let filling = self.filling(pending, restoring.log.clone(), epoch, source.start_offset);
+            let from_trash = TrashFilling::new(restores, &filling, pending.source(), trash.reason(), *source);
+            Box::pin(from_trash.fill()).await?;
+            info!(partition = %restores.name_of(key), end = restoring.log.log_end_offset(), "a partition has the records of the trash");
+        }
+        Ok(Some(restoring.log))
+    }
+
+    fn filling(&self, pending: &PendingPartition, log: Arc<Log>, epoch: LeaderEpoch, log_start: Offset) -> LogFilling {
+        let (broker, key) = (&self.restores.broker, pending.key);
+        LogFilling {
+            log,
+            epoch,
+            clock: broker.clock().clone(),
+            backpressure: self.backpressure(),
+            losses: LossReporter { broker: broker.clone(), key },
+            skips_damage: self.restores.may_miss(key, &pending.restore),
+            is_other_topic: pending.restore.topic != key.topic_id,
+            log_start,
+            time: pending.restore.origin.time,
+        }
     }
 
     /// Fills one log after the other.
@@ -213,24 +281,10 @@ impl RestoreJob {
         if !source.missing.is_empty() && !may_miss {
             return Err(RestoreError::Missing(source.missing.clone()));
         }
-        let is_other_topic = pending.restore.topic != key.topic_id;
-        let filling = LogFilling {
-            log: restoring.log.clone(),
-            epoch,
-            clock: restores.broker.clock().clone(),
-            backpressure: self.backpressure(),
-            losses: LossReporter {
-                broker: restores.broker.clone(),
-                key,
-            },
-            skips_damage: may_miss,
-            is_other_topic,
-            log_start: source.end.log_start,
-            time: pending.restore.origin.time,
-        };
+        let filling = self.filling(pending, restoring.log.clone(), epoch, source.end.log_start);
         let extent = restoring.log.extent();
         // The segments have the producers of the original topic, which a copy must not have.
-        let begin = match restoring.is_tiered && !is_other_topic && extent.start == extent.end {
+        let begin = match restoring.is_tiered && !filling.is_other_topic && extent.start == extent.end {
             true => restores.copy_segments(key, epoch, source, logs, may_miss).await?,
             false => None,
         };

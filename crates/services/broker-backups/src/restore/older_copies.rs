@@ -79,7 +79,7 @@ impl Restores {
         let mut copies = Vec::new();
         for (id, restore) in image
             .topic_restores()
-            .filter(|(id, restore)| restore.topic != *id)
+            .filter(|(id, restore)| restore.topic != *id && restore.trash.is_none())
         {
             for number in image
                 .topic(id)

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use strom_locks::Mutex;
 use strom_metadata::{Image, restoring_broker};
-use strom_types::MetadataOffset;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -49,7 +48,7 @@ impl Restores {
         }
     }
 
-    /// The partitions to begin with now, grouped by restore point.
+    /// The partitions to begin with now, grouped by restore point. Those from the trash form one group.
     fn due(&self, image: &Image, attempts: &Mutex<Attempts>) -> Vec<Vec<PendingPartition>> {
         let own = self
             .broker
@@ -64,16 +63,15 @@ impl Restores {
             });
         let own: Vec<PendingPartition> = own.collect();
         self.progress().set_partitions(own.len());
+        self.progress().set_from_trash(own.iter().filter(|pending| pending.restore.trash.is_some()).count());
         let mut attempts = attempts.lock();
-        let mut groups: BTreeMap<(Arc<str>, MetadataOffset), Vec<PendingPartition>> = BTreeMap::new();
+        let mut groups: BTreeMap<_, Vec<PendingPartition>> = BTreeMap::new();
         attempts.end_pauses();
         for pending in own {
             if attempts.begin(pending.key) {
                 let origin = &pending.restore.origin;
-                let group = groups
-                    .entry((origin.cluster_id.clone(), origin.index))
-                    .or_default();
-                group.push(pending);
+                let point = pending.restore.trash.is_none().then(|| (origin.cluster_id.clone(), origin.index));
+                groups.entry(point).or_default().push(pending);
             }
         }
         groups.into_values().collect()

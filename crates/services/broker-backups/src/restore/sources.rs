@@ -56,6 +56,18 @@ pub(super) enum RestoreError {
          strom.restore.allow.missing=true for a cluster, or restore a topic again with --allow-missing"
     )]
     UnknownOutcome(String),
+    #[error("{0}. To restore the other records, delete the new topic and restore it again with --allow-missing")]
+    IncompleteTrash(String),
+    #[error(
+        "this broker's replica of the original topic has not reached offset {0}. If an unclean leader election has \
+         shortened it, delete the new topic and restore it again"
+    )]
+    SourceBehind(Offset),
+    #[error(
+        "an unclean leader election has replaced offset {0} of the original topic during the restore. Delete the new \
+         topic and restore it again"
+    )]
+    SourceReplaced(Offset),
     #[error(transparent)]
     Store(#[from] strom_object_store::Error),
     #[error(transparent)]

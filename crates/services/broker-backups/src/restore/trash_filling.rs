@@ -1,0 +1,179 @@
+//! Fills the log of one partition with records from the trash.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_log::LogError;
+use strom_proto::v1;
+use strom_tasks::join;
+use strom_trash::Reason;
+use strom_trash::copies::continues_in_log;
+use strom_types::{Offset, TopicIdPartition};
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::Restores;
+use super::filling::LogFilling;
+use super::open_transactions::open_transactions;
+use super::sources::RestoreError;
+use super::trash_reader::{ReadPosition, TrashRead, TrashReader};
+use super::trash_sources::SourceDisks;
+use super::trash_space::room_bytes;
+
+const POLL: Duration = Duration::from_millis(50);
+/// Shorter waits are normal: records are on their way to the trash, or copied ones are not durable yet.
+const QUIET_POLLS: u32 = 40;
+
+pub(super) struct TrashFilling<'a> {
+    restores: &'a Restores,
+    filling: &'a LogFilling,
+    reader: Arc<TrashReader<SourceDisks>>,
+}
+
+impl<'a> TrashFilling<'a> {
+    pub(super) fn new(
+        restores: &'a Restores,
+        filling: &'a LogFilling,
+        original: TopicIdPartition,
+        reason: Reason,
+        source: v1::TrashSource,
+    ) -> Self {
+        let disks = SourceDisks {
+            broker: restores.broker.clone(),
+            key: original,
+            reads_live_log: continues_in_log(reason),
+        };
+        let reader = Arc::new(TrashReader { disks, reason, source });
+        TrashFilling { restores, filling, reader }
+    }
+
+    /// Continues where an earlier attempt has stopped, and returns once all records are durable.
+    pub(super) async fn fill(&self) -> Result<(), RestoreError> {
+        let (filling, source) = (self.filling, &self.reader.source);
+        let key = filling.log.id();
+        if source.broker_id != self.restores.broker.id().get() {
+            let problem = format!("only broker {} has the records in its trash", source.broker_id);
+            return Err(RestoreError::Waiting(problem));
+        }
+        if source.remote_end_offset > 0 && filling.log.log_end_offset() <= source.remote_end_offset {
+            Box::pin(self.restores.restore_objects(key, self.reader.disks.key, source, filling)).await?;
+        }
+        self.append_records().await?;
+        filling.extend_to(source.end_offset).await?;
+        self.abort_transactions(Offset::MAX).await?;
+        filling.finish().await?;
+        self.restores.pins.advance(key, Offset::MAX);
+        Ok(())
+    }
+
+    async fn append_records(&self) -> Result<(), RestoreError> {
+        let (log, source) = (&self.filling.log, &self.reader.source);
+        let extent = log.extent();
+        let epoch = (extent.end > extent.start.max(source.start_offset)).then(|| log.latest_epoch());
+        let mut at = ReadPosition::new(extent.end.max(source.start_offset), epoch);
+        let (mut reading, mut polls, mut lacks_originals) = (self.begin_read(at), 0, false);
+        while let Some(task) = reading {
+            let read = join(task).await;
+            if self.may_be_moving(&read) && polls < QUIET_POLLS {
+                polls += 1;
+                sleep(POLL).await;
+                reading = self.begin_read(at);
+                continue;
+            }
+            let read = read?;
+            // The next read overlaps this append.
+            (reading, polls) = (self.begin_read(read.next), 0);
+            if read.has_lost_originals && !lacks_originals {
+                lacks_originals = true;
+                let detail = format!(
+                    "records from offset {} on may be compacted, because their originals have left the trash",
+                    at.offset
+                );
+                self.accept_loss(detail).await?;
+            }
+            if let Some(cause) = read.loss {
+                self.skip(at.offset..read.next.offset, cause).await?;
+            }
+            if let Some(records) = read.records {
+                let bytes = records.records.len() as u64;
+                self.wait_for_room(bytes).await?;
+                self.filling.append_parts(&mut vec![records]).await?;
+                self.restores.progress().add_bytes(bytes);
+            }
+            at = read.next;
+        }
+        Ok(())
+    }
+
+    /// `None` at the end.
+    fn begin_read(&self, at: ReadPosition) -> Option<JoinHandle<Result<TrashRead, RestoreError>>> {
+        let reader = self.reader.clone();
+        (at.offset < reader.source.end_offset).then(|| spawn_blocking(move || reader.read(at)))
+    }
+
+    /// Whether the read may have failed only because its records are on their way from the live log to the trash.
+    fn may_be_moving(&self, read: &Result<TrashRead, RestoreError>) -> bool {
+        self.reader.disks.reads_live_log && !read.as_ref().is_ok_and(|read| read.loss.is_none())
+    }
+
+    async fn accept_loss(&self, detail: String) -> Result<(), RestoreError> {
+        match self.filling.skips_damage {
+            true => self.filling.losses.report(detail).await,
+            false => Err(RestoreError::IncompleteTrash(detail)),
+        }
+    }
+
+    /// The offsets may have held an abort marker, so the producer's next commit must not include its earlier records.
+    async fn skip(&self, offsets: Range<Offset>, cause: &str) -> Result<(), RestoreError> {
+        let (first, last) = (offsets.start, offsets.end - 1);
+        self.accept_loss(format!("the offsets {first} to {last} are missing, because {cause}")).await?;
+        self.abort_transactions(offsets.end).await
+    }
+
+    /// Further records begin at `next_offset`. No coordinator knows the copy's producers, so none would end their
+    /// transactions.
+    async fn abort_transactions(&self, next_offset: Offset) -> Result<(), RestoreError> {
+        // Reports can fail, so they come before the first marker.
+        for producer in open_transactions(self.filling.log.clone()).await? {
+            self.filling.losses.report_aborted(&producer).await?;
+        }
+        self.filling.abort_transactions_before(Offset::MAX, next_offset).await
+    }
+
+    /// Waits instead of failing, so that no further partition begins and competes for the space.
+    async fn wait_for_room(&self, bytes: u64) -> Result<(), RestoreError> {
+        let (restores, log) = (self.restores, &self.filling.log);
+        let (name, mut polls) = (restores.name_of(log.id()), 0_u32);
+        loop {
+            self.release_copied();
+            let dir = restores.broker.dirs().by_path(log.data_dir());
+            let dir = dir.filter(|_| log.is_in_service()).ok_or(LogError::Deleted(log.id()))?;
+            if room_bytes(&restores.broker, dir) >= bytes {
+                restores.progress().solved(&name);
+                return Ok(());
+            }
+            polls = polls.saturating_add(1);
+            if polls == QUIET_POLLS {
+                let problem = format!(
+                    "{} has too little free space. The restore continues when you free some or enlarge the disk",
+                    dir.path().display()
+                );
+                warn!(partition = %name, %problem, "cannot restore a partition yet");
+                restores.progress().failed(&name, problem);
+            }
+            log.flush_soon();
+            sleep(POLL).await;
+        }
+    }
+
+    /// The last durable batch stays, because a resumed attempt compares it. Uncompacted originals stay to the end,
+    /// because their first entry shows that none were evicted.
+    fn release_copied(&self) {
+        if self.reader.reason != Reason::Compacted {
+            let log = &self.filling.log;
+            self.restores.pins.advance(log.id(), log.durable_offset() - 1);
+        }
+    }
+}

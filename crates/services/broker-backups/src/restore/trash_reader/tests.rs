@@ -1,0 +1,71 @@
+//! Reads a log that is damaged, cut or replaced during a restore.
+
+use strom_records::empty_batch;
+use strom_trash::copies::LiveLog;
+
+use super::*;
+
+/// Has batches of ten offsets, and returns two at a time.
+struct BatchesOfTen {
+    offsets: Range<Offset>,
+    epoch: LeaderEpoch,
+    damaged: Offset,
+}
+
+impl RecordSource for BatchesOfTen {
+    fn snapshot(&self) -> PartitionTrash {
+        let live = LiveLog {
+            offsets: self.offsets.clone(),
+            epochs: vec![(self.epoch, self.offsets.start)],
+            bytes: 0,
+        };
+        PartitionTrash { live: Some(live), ..Default::default() }
+    }
+
+    fn check_complete(&self, _: &PartitionTrash) -> Result<(), RestoreError> {
+        Ok(())
+    }
+
+    fn read(&self, _: RecordLocation, offsets: Range<Offset>) -> Result<Bytes, LogError> {
+        let first = offsets.start / 10 * 10;
+        let batches = [first, first + 10].map(|base| {
+            let mut header = empty_batch(base, 9, self.epoch);
+            header.crc ^= u32::from(base == self.damaged);
+            header.encode()
+        });
+        Ok(batches.concat().into())
+    }
+}
+
+fn reader(offsets: Range<Offset>, damaged: Offset) -> TrashReader<BatchesOfTen> {
+    TrashReader {
+        disks: BatchesOfTen { offsets, epoch: LeaderEpoch(1), damaged },
+        reason: Reason::StartAdvanced,
+        source: v1::TrashSource { end_offset: 80, ..Default::default() },
+    }
+}
+
+#[test]
+fn exactly_the_missing_and_damaged_offsets_are_lost() {
+    let (reader, mut at) = (reader(10..100, 40), ReadPosition::new(0, None));
+    let mut lost = Vec::new();
+    while at.offset < 80 {
+        let read = reader.read(at).unwrap();
+        assert_eq!(read.records.is_none(), read.loss.is_some());
+        lost.extend(read.loss.map(|_| at.offset..read.next.offset));
+        at = read.next;
+    }
+    assert_eq!((lost, at.offset), (vec![0..10, 40..50], 80));
+}
+
+#[test]
+fn a_restore_stops_if_an_unclean_election_replaces_what_it_has_copied() {
+    let mut reader = reader(0..100, -1);
+    let next = reader.read(ReadPosition::new(0, None)).unwrap().next;
+    reader.disks.offsets = 0..10;
+    assert!(matches!(reader.read(next), Err(RestoreError::SourceBehind(20))));
+    (reader.disks.offsets, reader.disks.epoch) = (0..100, LeaderEpoch(2));
+    for at in [next, ReadPosition::new(20, Some(LeaderEpoch(1)))] {
+        assert!(matches!(reader.read(at), Err(RestoreError::SourceReplaced(19))));
+    }
+}
