@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::configs::with_layers;
 use crate::config::{BrokerConfig, pauses_deletion};
-use crate::lease::Lease;
+use crate::lease::SharedLease;
 
 pub(super) struct TrashRules {
     config: Arc<BrokerConfig>,
@@ -61,7 +61,7 @@ impl TrashRules {
     }
 
     /// Pass only metadata with the broker's registration. An older feature level would disable the trash.
-    pub(super) fn follow(&self, image: &Arc<Image>, lease: &Lease) {
+    pub(super) fn follow(&self, image: &Arc<Image>, lease: &SharedLease) {
         let last = self.followed.lock().clone();
         let purges = match last {
             Some((last, purges)) if last.has_same_trash(image) => purges,
