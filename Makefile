@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 .PHONY: help setup setup-prebuilt run cluster image package release check lint fmt doc docs bench bench-kafka clean
-.PHONY: compat chaos drill upgrade containers tutorial soak sim
+.PHONY: compat chaos chaos-deletions drill upgrade containers tutorial soak sim
 .PHONY: test test-rust test-programs test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
 
 help: ## List the targets
@@ -104,6 +104,13 @@ chaos: setup ## Inject faults into a cluster under load (30 minutes)
 	@cargo build --release --locked --bin strom
 	@scripts/setup-clients --chaos
 	@tests/chaos/run
+
+chaos-deletions: setup-prebuilt ## Test the trash under faults, and clusters that lack one safeguard (needs root)
+	@scripts/build --profile test
+	@scripts/setup-clients --chaos
+	@STROM_BIN=$(CURDIR)/target/debug/strom sh -ec 'for feature in careless nearly-full; do \
+	  tests/chaos/run everything --seeds 15 --seconds 8 --moments 1 --without network --with $$feature; done; \
+	  tests/chaos/run trash mutants'
 
 drill: setup-prebuilt ## Cause 26 incidents, and check that the tools name their causes (22 minutes)
 	@scripts/build --profile test

@@ -17,6 +17,8 @@ from harness.waiting import Wait
 Node = tuple[str, int]
 SHIMS = ROOT / "tests/harness/shim"
 DEADLINE_S = 90
+MUTANT_VARIABLE = "CHAOS_MUTANT"
+MUTANTS = ("lineage", "safe-mode", "cluster-settings", "cluster-time", "store-id", "manifest-id")
 
 
 def environment(access_key: str) -> dict[str, str]:
@@ -47,6 +49,8 @@ class NodeProcesses:
         self.access_key = "strom"
         self.clock_offsets: dict[Node, int] = {}
         self.records_syncs = False
+        # The safeguard that a debug build switches off.
+        self.mutant: str | None = None
         # Writes fail after a signal, and the folder `store` while the file `store.fails` exists. See shim/io_errors.c.
         self.has_io_errors = False
         # Each process gets its address as its host name and as the source of its connections. That needs harness.network.
@@ -104,6 +108,8 @@ class NodeProcesses:
 
     def launch(self, node: Node) -> None:
         variables, shims = environment(self.access_key), []
+        if self.mutant:
+            variables[MUTANT_VARIABLE] = self.mutant
         if offset := self.clock_offsets.get(node):
             shims.append(self._shim("clock"))
             variables["CHAOS_CLOCK_OFFSET_S"] = str(offset)

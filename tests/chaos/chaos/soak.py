@@ -16,6 +16,8 @@ MIB = 1 << 20
 PARTITIONS, KEYS, PAYLOAD = 3, 2000, "x" * 1000
 SETTINGS = [
     "log.retention.check.interval.ms=5000", "log.cleaner.backoff.ms=1000", "log.segment.delete.delay.ms=5000",
+    # The disk usage includes the trash, which would otherwise grow for an hour.
+    "strom.trash.retention.ms=10000",
 ]
 TOPICS = {
     "by-time": {"retention.ms": "60000", "segment.ms": "10000"},

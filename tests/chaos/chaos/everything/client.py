@@ -52,6 +52,7 @@ class Entry:
     value: bytes | None
     is_visible: bool = True
     headers: dict[bytes, bytes | None] = dataclasses.field(default_factory=dict)
+    timestamp: int = dataclasses.field(default=0, compare=False)
 
 
 @dataclasses.dataclass
@@ -125,6 +126,9 @@ class Client:
 
     def elect_preferred_leader(self, topic: str, partition: int) -> None:
         self.request(wire.ELECT_LEADERS, 0, array([string(topic) + array([i32(partition)])]) + i32(TIMEOUT_MS))
+
+    def elect_unclean_leader(self, topic: str, partition: int) -> None:
+        self.request(wire.ELECT_LEADERS, 1, i8(1) + array([string(topic) + array([i32(partition)])]) + i32(TIMEOUT_MS))
 
     def delete_records(self, topic: str, partition: int, offset: int) -> None:
         topics = array([string(topic) + array([i32(partition) + i64(offset)])])
@@ -227,11 +231,11 @@ def batches(data: bytes, aborted: list[tuple[int, int]]) -> Iterator[tuple[int, 
     """The offset after each uncompressed batch, and its records."""
     waiting, aborting, at = sorted(aborted, key=lambda pair: -pair[1]), set(), 0
     while at + 61 <= len(data):
-        base, length, attributes, last_delta, producer, count = struct.unpack_from(">qi9xhi16xq6xi", data, at)
+        base, length, attributes, last_delta, timestamp, producer, count = struct.unpack_from(">qi9xhiq8xq6xi", data, at)
         if at + 12 + length > len(data):
             return
         reader = wire.Reader(data[at + 61 : at + 12 + length])
-        entries = [entry_of(reader, base) for _ in range(count)]
+        entries = [entry_of(reader, base, timestamp) for _ in range(count)]
         at += 12 + length
         while waiting and waiting[-1][1] <= base + last_delta:
             aborting.add(waiting.pop()[0])
@@ -244,7 +248,7 @@ def batches(data: bytes, aborted: list[tuple[int, int]]) -> Iterator[tuple[int, 
         yield base + last_delta + 1, entries
 
 
-def entry_of(reader: wire.Reader, base: int) -> Entry:
+def entry_of(reader: wire.Reader, base: int, base_timestamp: int) -> Entry:
     def varint() -> int:
         number, shift = 0, 0
         while (byte := reader.take(1)[0]) & 0x80:
@@ -255,6 +259,6 @@ def entry_of(reader: wire.Reader, base: int) -> Entry:
     def field() -> bytes | None:
         return None if (length := varint()) < 0 else reader.take(length)
 
-    _, _, _, delta, key, value = varint(), reader.i8(), varint(), varint(), field(), field()
+    _, _, delay, delta, key, value = varint(), reader.i8(), varint(), varint(), field(), field()
     headers = {field() or b"": field() for _ in range(varint())}
-    return Entry(base + delta, int(headers.get(b"id") or -1), key, value, headers=headers)
+    return Entry(base + delta, int(headers.get(b"id") or -1), key, value, headers=headers, timestamp=base_timestamp + delay)

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from chaos.cluster import ScenarioFailed, client_logger, wait_for
 from chaos.everything.client import FAILURES, TOPIC_ALREADY_EXISTS, Client, Log, Refused
 from chaos.everything.layout import LiveNodes
-from chaos.everything.ledger import Ledger, Period, Topic
+from chaos.everything.ledger import NEVER, Ledger, Period, Topic
 from chaos.everything.log_checker import Anomaly
 from chaos.everything.nodes import DEADLINE_S, Nodes
 from chaos.everything.outage import Outage
@@ -25,6 +25,7 @@ W = TypeVar("W", bound="Workload")
 BUCKET = "live"
 # A wrong address of the object store has this suffix.
 TYPO = "-typo"
+TRASH_RETENTION = "strom.trash.retention.ms"
 # The topic configs that topics inherit, and their keys in the nodes' files.
 INHERITED = {"retention.ms": "log.retention.ms", "min.insync.replicas": "min.insync.replicas"}
 
@@ -40,6 +41,8 @@ class Options:
     pause_limit_s: float
     # Only runs with network faults have one.
     network: Network | None
+    # The safeguard that is switched off.
+    mutant: str | None = None
 
 
 class Run:
@@ -69,6 +72,10 @@ class Run:
         self.backup_changes: list[Period] = []
         # When the bucket lacked its newest objects.
         self.old_buckets: list[Period] = []
+        # The brokers whose disks were lost, old or full, and when. Nothing replicates their trash again.
+        self.trash_losses: list[tuple[int, Period]] = []
+        # Closed after all processes have ended.
+        self.cleanups = contextlib.ExitStack()
         # A fault holds it while an object in the bucket is damaged.
         self.bucket_damage = threading.Lock()
         # Held during changes of the cleanup policy and of tiering, which exclude each other.
@@ -116,6 +123,18 @@ class Run:
             yield
         except ScenarioFailed as failure:
             self.violation(kind, str(failure))
+
+    @contextlib.contextmanager
+    def losing_trash(self, broker: int) -> Iterator[None]:
+        self.trash_losses.append((broker, period := Period()))
+        try:
+            yield
+        finally:
+            period.end = time.time()
+
+    def has_faults(self) -> bool:
+        """Whether a fault lasts, or may still begin."""
+        return not self.calm.is_set() or any(period.end == NEVER for period in self.fault_periods)
 
     def spawn(self, name: str, work: Callable[[], None], until: threading.Event) -> None:
         """Starts a thread, which must end after `until` is set."""

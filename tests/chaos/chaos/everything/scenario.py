@@ -6,14 +6,14 @@ import shutil
 import tempfile
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from chaos.cluster import CLIENT_LOG, ScenarioFailed
 from chaos.everything import features as feature_sets
 from chaos.everything.layout import LiveNodes
 from chaos.everything.ledger import Period
-from chaos.everything.run import BUCKET, Check, Fault, Options, Run, Workload
+from chaos.everything.run import BUCKET, TRASH_RETENTION, Check, Fault, Options, Run, Workload
 from chaos.s3_server import S3Server
 
 # Only runs that use the object store set these, so that the others also work with versions that lack them.
@@ -30,6 +30,7 @@ class Violations(ScenarioFailed):
         super().__init__(", ".join(sorted(run.violations)))
         samples = {kind: {"count": len(texts), "first": texts[:3]} for kind, texts in sorted(run.violations.items())}
         self.facts = {"features": sorted(run.features), "violations": samples, **run.figures}
+        self.directory = run.nodes.dir.parent
 
 
 def settings(run: Run) -> dict[str, object]:
@@ -52,7 +53,14 @@ def settings(run: Run) -> dict[str, object]:
     } | (OBJECT_STORE_PERIODS if run.features & {"backups", "tiering"} else {})
 
 
-def everything(context: Any, options: Options, features: set[str]) -> dict[str, Any]:
+def trash_settings(run: Run) -> dict[str, object]:
+    """With the default of a day, no run would destroy a file or an object, so a wrong deletion would go unnoticed."""
+    if not feature_sets.knows_key(run.nodes.binary, TRASH_RETENTION):
+        return {}
+    return {TRASH_RETENTION: run.random("trash").choice([1000, 3000, 2000 if "careless" in run.features else 0])}
+
+
+def everything(context: Any, options: Options, features: set[str], phases: Callable[[Run], None] | None = None) -> dict[str, Any]:
     if unsupported := feature_sets.unsupported((feature_sets.known()[name] for name in features), context.binary):
         context.log(f"features that {context.binary} does not support: {','.join(sorted(unsupported))}")
         features = feature_sets.usable(features - unsupported)
@@ -61,17 +69,18 @@ def everything(context: Any, options: Options, features: set[str]) -> dict[str, 
     nodes = LiveNodes(directory / "live", context.binary, context.base_port, features)
     run = Run(context, options, features, nodes, S3Server().start())
     run.store.latency_s = run.random("latency").choice([0, 0.005, 0.02])
-    nodes.settings = settings(run)
+    nodes.settings, nodes.mutant = settings(run) | trash_settings(run), options.mutant
     cpu_before = cpu_seconds()
     try:
         with run.reporting("progress.run"):
-            run_phases(run)
+            (phases or run_phases)(run)
     finally:
         for cluster in run.clusters:
             cluster.destroy()
         run.end(run.calm, 2)
         run.end(run.stopping, 5)
         run.store.close()
+        run.cleanups.close()
         for line in (line for cluster in run.clusters for line in cluster.panics()):
             run.violation("safety.panic", line)
         if run.violations or context.keep:

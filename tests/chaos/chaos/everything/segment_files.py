@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from chaos.everything.log_checker import Anomaly
 
 HEADER_BYTES = 61
+TRASH = "trash.deleted"
 # Only the values of records contain this.
 PADDING = b"." * 8
 
@@ -55,9 +56,10 @@ def read(file: pathlib.Path) -> bytes:
 
 
 def log_files(cluster_dir: pathlib.Path) -> Iterator[pathlib.Path]:
-    """The files of the logs of all brokers, also in logs that are set aside, and those in a shared folder."""
+    """The files of the logs of all brokers, also in logs that are set aside, and those in a shared folder. The trash
+    may be emptied at any time, so it does not count."""
     for folder, _, names in os.walk(cluster_dir):
-        if "partition.metadata" in names or folder.endswith("/segments"):
+        if TRASH not in folder and ("partition.metadata" in names or folder.endswith("/segments")):
             yield from (pathlib.Path(folder, name) for name in names)
 
 

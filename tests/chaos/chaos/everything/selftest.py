@@ -26,6 +26,7 @@ from chaos.everything.schema_checker import Deletion, Read, Registration, Schema
 from chaos.everything.segment_files import StoredBatch, check_copies
 from chaos.everything.settings_checker import check_expiry, check_min_in_sync, check_reported
 from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
+from chaos.everything.trash_checker import check_restored, destroyed
 from harness import wire
 
 BEFORE, MOMENT, AFTER = 10.0, 20.0, 30.0
@@ -53,6 +54,18 @@ def logs(
         entries += [Entry(offset, number, record.key, record.value, number not in hidden)] if number >= 0 else []
     log = PartitionLog(topic, 0, Log(start, start + len(read), entries), is_outdated, backed_up_at, has_outdated_coordinator)
     return list(check_logs(ledger, [log], MOMENT))
+
+
+def from_trash(
+    count: int = 2, emptied: tuple[int, ...] = (), left: tuple[int, ...] = (), is_aborted: bool = False, **changes: Any
+) -> Iterable[Anomaly]:
+    """Brokers 0 and 1 had two records, and those in `left` still do. The restore has `count` of them, with these changes."""
+    ledger, topic = Ledger(), Topic("t", 1)
+    topic.records[0] = [Record(n, topic, 0, b"k", 10, None, Transaction() if is_aborted else None, BEFORE, BEFORE, n) for n in range(2)]
+    ledger.records = dict(enumerate(topic.records[0]))
+    before = [Entry(record.id, record.id, record.key, record.value, not is_aborted) for record in topic.records[0]]
+    restored = PartitionLog(topic, 0, Log(0, count, [dataclasses.replace(entry, **changes) for entry in before[:count]]))
+    return check_restored(ledger, restored, Log(0, 2, before), MOMENT, bool(destroyed({1: {0, 1}}, {1: set(left)}, set(emptied))))
 
 
 def deleted(*changes: Change) -> dict[str, Any]:
@@ -166,6 +179,12 @@ TOMBSTONE = {"size": None}
 BATCH = wire.batch([b"value"])
 
 CASES = [
+    ("lost", from_trash(1, emptied=(0,)), from_trash(1, emptied=(0, 1))),
+    ("lost", from_trash(1, emptied=(0, 1), left=(1,)), from_trash()),
+    ("lost", from_trash(1, is_aborted=True), from_trash(is_aborted=True)),
+    ("invented", from_trash(1, emptied=(0, 1), value=b"other"), from_trash(0, emptied=(0, 1))),
+    ("aborted-read", from_trash(emptied=(0, 1), is_aborted=True, is_visible=True), from_trash(emptied=(0, 1), is_visible=False)),
+    ("different", from_trash(timestamp=1), from_trash()),
     ("invented", logs([0, 1, 7]), logs([0, 1])),
     ("inconsistent-offset", logs([1, 0], {"producer": None}), logs([0, 1, 1], {"producer": None})),
     ("duplicate", logs([0, 1, 1]), logs([0, 1])),

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from chaos.everything.log_checker import Anomaly
 from chaos.everything.nodes import BROKERS
 from chaos.everything.run import BUCKET, Check
+from chaos.everything.segment_files import TRASH
 
 KIB, MIB = 1 << 10, 1 << 20
 # The header of a batch, and a record's key and headers.
@@ -140,7 +141,7 @@ class Cost(Check):
             if memory > 256 * MIB or memory > self.memory[node] + 64 * MIB:
                 run.violation("cost.memory", f"{name} went from {self.memory[node] // MIB} to {memory // MIB} MiB")
             files = len(os.listdir(f"/proc/{run.nodes.processes[node].pid}/fd"))
-            on_disk = sum(len(names) for _, _, names in os.walk(run.nodes.data_dir(node)))
+            on_disk = sum(len(names) for folder, _, names in os.walk(run.nodes.data_dir(node)) if TRASH not in folder)
             if files > on_disk + 250:
                 run.violation("cost.open-files", f"{name} has {files} open files and sockets, and {on_disk} files on disk")
             run.figures["memory_mib_max"] = max(run.figures["memory_mib_max"], memory // MIB)

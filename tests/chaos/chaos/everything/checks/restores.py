@@ -119,7 +119,7 @@ class Restores(Check):
         brokers = sum(role == "broker" for role, _ in live.all)
         # With other ports, so that no client of the live cluster can reach it.
         nodes = Nodes(live.dir.with_name(f"restored-{number}"), live.binary, live.base_port + 100, brokers=brokers)
-        nodes.access_key = OBSERVER
+        nodes.access_key, nodes.mutant = OBSERVER, live.mutant
         nodes.settings = live.settings | {
             "strom.object.store.url": point.backup.url,
             "strom.restore.from": point.backup.address, "strom.restore.time": point.time,

@@ -1,7 +1,6 @@
 """Lost, full and failing disks, and partitions that move."""
 
 import pathlib
-import shutil
 import signal
 import time
 
@@ -10,6 +9,7 @@ from chaos.everything.client import BROKER
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import Fault, Run
 from harness.nodes import Node
+from harness.small_disks import erase
 
 BROKER_IDS = [n for _, n in BROKERS]
 
@@ -41,7 +41,8 @@ def move_only_replicas(run: Run, broker: int) -> None:
 
 
 def erase_disk(run: Run, node: Node) -> None:
-    shutil.rmtree(run.nodes.data_dir(node))
+    with run.losing_trash(node[1]):
+        erase(run.nodes.data_dir(node))
     pathlib.Path(f"{run.nodes.data_dir(node)}.synced").unlink(missing_ok=True)
 
 
@@ -86,9 +87,10 @@ class FullDisks(Fault):
     def inject(self) -> None:
         broker = str(self.rng.choice(BROKER_IDS))
         self.run.log(f"the disk of broker-{broker} is full")
-        self.set_reserve(broker, str(1 << 60))
-        self.run.calm.wait(self.rng.uniform(2.0, 4.0))
-        self.set_reserve(broker, None)
+        with self.run.losing_trash(int(broker)):
+            self.set_reserve(broker, str(1 << 60))
+            self.run.calm.wait(self.rng.uniform(2.0, 4.0))
+            self.set_reserve(broker, None)
 
     def set_reserve(self, broker: str, size: str | None) -> None:
         config = {"strom.disk.reserve.bytes": size}
@@ -108,7 +110,8 @@ class WriteErrors(Fault):
         nodes, node = self.run.nodes, self.rng.choice(BROKERS)
         error, number = self.rng.choice([("ENOSPC", signal.SIGRTMIN), ("EIO", signal.SIGRTMIN + 1)])
         self.run.log(f"the writes of broker-{node[1]} fail with {error}")
-        nodes.processes[node].send_signal(number)
-        time.sleep(self.rng.uniform(2.0, 4.0))
-        nodes.stop(node, sign=self.rng.choice([signal.SIGTERM, signal.SIGKILL]))
+        with self.run.losing_trash(node[1]):
+            nodes.processes[node].send_signal(number)
+            time.sleep(self.rng.uniform(2.0, 4.0))
+            nodes.stop(node, sign=self.rng.choice([signal.SIGTERM, signal.SIGKILL]))
         nodes.start(node)

@@ -37,7 +37,7 @@ class CrashLoop(Fault):
         replicas = self.placement(topic).replicas
         node = self.crashing = self.rng.choice([node for node in BROKERS if node[1] in replicas])
         run.log(f"broker-{node[1]} is in a crash loop")
-        with run.reporting("progress.crash-loop"):
+        with run.reporting("progress.crash-loop"), run.losing_trash(node[1]):
             wait_for(f"another broker has {topic.name} while broker-{node[1]} crashes", lambda: self.crash(node, topic), DEADLINE_S)
         self.crashing = None
         nodes.stop(node)

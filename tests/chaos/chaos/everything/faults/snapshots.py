@@ -17,6 +17,7 @@ from chaos.everything.ledger import Period, Topic
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import Fault
 from harness.nodes import Node
+from harness.small_disks import erase
 
 SAFE_MODE = "strom_controller_safe_mode"
 # The workloads do not know its address.
@@ -36,8 +37,10 @@ class Snapshots(Fault):
         shutil.copytree(self.disk(node, role), self.disk(node, role, name))
 
     def put_back(self, node: Node, role: str, name: str) -> None:
-        shutil.rmtree(self.disk(node, role))
-        self.disk(node, role, name).rename(self.disk(node, role))
+        # The disk may be a mount point.
+        erase(self.disk(node, role))
+        shutil.copytree(self.disk(node, role, name), self.disk(node, role), dirs_exist_ok=True)
+        erase(self.disk(node, role, name))
         if self.run.nodes.records_syncs:
             power_cut.count_as_synced(self.run.nodes.data_dir(node))
 
@@ -67,7 +70,8 @@ class OldBrokerDisks(Snapshots):
         # It is now the last replica in sync, and so the first choice for a leader.
         time.sleep(1)
         nodes.stop(node)
-        self.put_back(node, "broker", "old")
+        with run.losing_trash(node[1]):
+            self.put_back(node, "broker", "old")
         nodes.launch(node)
         time.sleep(4)
         nodes.start(*others)
