@@ -117,12 +117,13 @@ impl PartitionTrash {
 
     /// Whether uncompacted records have left the trash since the source was chosen. Their offsets can still be read.
     pub fn has_lost_originals(&self, reason: Reason, source: &v1::TrashSource) -> bool {
-        reason == Reason::Compacted && self.source_entry(reason, source).is_none()
+        reason == Reason::Compacted && source.entry_id != 0 && self.source_entry(reason, source).is_none()
     }
 
     fn source_entry(&self, reason: Reason, source: &v1::TrashSource) -> Option<&DirectoryEntry> {
-        let wanted = (EntryId(source.entry_id), reason);
-        self.entries.iter().find(|held| (held.entry.id, held.entry.reason) == wanted)
+        // Stray logs of a topic that no longer exists count as the deleted topic.
+        let fits = |own: Reason| own == reason || (own, reason) == (Reason::Stray, Reason::TopicDeleted);
+        self.entries.iter().find(|held| held.entry.id.0 == source.entry_id && fits(held.entry.reason))
     }
 
     fn bucket_range(&self, reason: Reason) -> Option<&BucketRange> {

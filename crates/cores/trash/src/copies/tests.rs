@@ -54,6 +54,14 @@ fn extents(trash: &PartitionTrash) -> Vec<(Offset, Offset, Offset, bool)> {
 }
 
 #[test]
+fn strays_and_unchanged_logs_can_be_sources() {
+    let stray = trash(&[(Reason::Stray, 0..10)], None);
+    let source = copies(&stray)[0].source.unwrap();
+    assert_ne!(stray.locate(Reason::TopicDeleted, &source, 0).location, RecordLocation::Missing);
+    assert!(!stray.has_lost_originals(Reason::Compacted, &v1::TrashSource::default()));
+}
+
+#[test]
 fn cuts_continue_in_the_live_log_or_the_deleted_topic() {
     let cuts = [0..10, 10..20].map(|offsets| (Reason::StartAdvanced, offsets));
     assert_eq!(extents(&trash(&cuts, Some(20..30))), [(0, 20, 30, false)]);
