@@ -87,6 +87,7 @@ mod streams_topology;
 mod sync_group;
 mod table;
 mod transactions;
+mod trash;
 mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;

@@ -118,7 +118,7 @@ impl Audit {
         }
     }
 
-    /// `what` is the type of the change: `acl`, `user`, `quota`, `token`, `config` or `schema`.
+    /// `what` is the type of the change: `acl`, `user`, `quota`, `token`, `config`, `schema` or `trash`.
     pub(crate) fn changed(&self, request: AuditedRequest<'_>, what: &str, change: &str) {
         if !self.is_on {
             return;

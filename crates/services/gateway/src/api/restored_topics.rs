@@ -1,4 +1,4 @@
-//! CreateTopics with `strom.restore.topic`: creates a topic that gets the records of a topic in the backup.
+//! CreateTopics with `strom.restore.topic`: creates a topic with records from the backup or the trash.
 
 use std::time::Duration;
 
@@ -8,17 +8,19 @@ use strom_security::acl::Operation;
 use strom_types::ErrorCode;
 use strom_types::datetime::{parse, rfc3339};
 
-use super::Call;
 use super::admin::{ApiError, CommittedChange, Deadline, change};
+use super::{Call, trash};
 
 /// The topic in the backup: `NAME` for the last restore point with such a topic, or `NAME@TIME`.
 const RESTORE_TOPIC: &str = "strom.restore.topic";
+/// The id of an entry in the trash, or `latest`.
+const RESTORE_TRASH: &str = "strom.restore.trash";
 const ALLOW_MISSING: &str = "strom.restore.allow.missing";
 const ALLOW_OUTDATED: &str = "strom.restore.allow.outdated";
 const CONTROLLER_ANSWER_MAX: Duration = Duration::from_secs(3);
 
 pub(super) fn is_restored(topic: &v1::NewTopic) -> bool {
-    topic.configs.contains_key(RESTORE_TOPIC)
+    topic.configs.contains_key(RESTORE_TOPIC) || topic.configs.contains_key(RESTORE_TRASH)
 }
 
 /// The controllers reply as to CreateTopics. Also returns the requested topic with the time of its restore point, which
@@ -30,6 +32,7 @@ pub(super) async fn call_controllers(
 ) -> Result<(CommittedChange<v1::CreateTopicsReply>, Vec<v1::NewTopic>), ApiError> {
     let request = restore_request(call, deadline, request).await?;
     let topics: Vec<v1::NewTopic> = request.topic.iter().cloned().collect();
+    let is_audited = request.trash.is_some() && !request.validate_only;
     let changed = change(
         call,
         deadline,
@@ -38,6 +41,13 @@ pub(super) async fn call_controllers(
         |mut stub, request| async move { stub.restore_topic(request).await },
     )
     .await?;
+    for (topic, result) in topics.iter().zip(&changed.reply.results) {
+        if is_audited && result.error.is_none() {
+            let source = topic.configs.get(RESTORE_TOPIC).map_or("", String::as_str);
+            let event = format!("restored {source} as {}", topic.name);
+            call.gateway.audit().changed(call.audited(), "trash", &event);
+        }
+    }
     Ok((changed, topics))
 }
 
@@ -62,18 +72,31 @@ async fn restore_request(
     let wanted = wanted_topic(wanted)?;
     let allow_missing = take_permission(&mut topic, ALLOW_MISSING)?;
     let allow_outdated = take_permission(&mut topic, ALLOW_OUTDATED)?;
-    let lag_ms = match wanted.time_ms {
-        Some(_) => Some(backup_lag_ms(call).await.unwrap_or(u64::MAX)),
-        None => None,
+    let (source, trash) = match topic.configs.remove(RESTORE_TRASH) {
+        Some(_) if wanted.time_ms.is_some() => {
+            let message = format!("With {RESTORE_TRASH}, {RESTORE_TOPIC} cannot have a time.");
+            return Err(ApiError::refused(ErrorCode::InvalidConfig, message));
+        }
+        Some(entry) => {
+            let found = trash::restore::find(call, &wanted.topic, entry.trim(), &topic, allow_missing);
+            let (source, restore) = Box::pin(found).await?;
+            (source, Some(restore))
+        }
+        None => {
+            let lag_ms = match wanted.time_ms {
+                Some(_) => Some(backup_lag_ms(call).await.unwrap_or(u64::MAX)),
+                None => None,
+            };
+            let wanted = v1::FindBackupTopicRequest {
+                lag_ms,
+                allow_missing,
+                allow_outdated,
+                replication_factor: topic.assignments.is_empty().then_some(topic.replication_factor),
+                ..wanted
+            };
+            (find(call, deadline, wanted).await?, None)
+        }
     };
-    let wanted = v1::FindBackupTopicRequest {
-        lag_ms,
-        allow_missing,
-        allow_outdated,
-        replication_factor: topic.assignments.is_empty().then_some(topic.replication_factor),
-        ..wanted
-    };
-    let source = find(call, deadline, wanted).await?;
     // The restore point may be much older than the time that the client has named.
     if let Some(origin) = &source.origin {
         let found = format!("{}@{}", source.name, rfc3339(origin.time_ms));
@@ -85,6 +108,7 @@ async fn restore_request(
         validate_only: request.validate_only,
         allow_missing,
         allow_outdated,
+        trash,
     })
 }
 

@@ -81,6 +81,8 @@ rows! { SERIAL:
     DescribeShareGroupOffsets => describe_share_group_offsets::start, [Describe Group, Describe Topic];
     DescribeTopicPartitions => describe_topic_partitions::start, [Describe Topic];
     DescribeTransactions => describe_transactions::start, [Describe TransactionalId, Describe Topic];
+    DescribeTrash => trash::describe::start, (cluster Alter);
+    DescribeTrashRetention => trash::retention::start, [Delete Cluster, Delete Topic];
     DescribeUserScramCredentials => scram_credentials::describe, (cluster Describe);
     ElectLeaders => elect_leaders::start, [Alter Cluster];
     EndTxn => end_txn::start, [Write TransactionalId];
@@ -102,6 +104,7 @@ rows! { SERIAL:
     OffsetDelete => offset_delete::start, [Delete Group, Read Topic];
     OffsetFetch => offset_fetch::start, [Describe Group, Describe Topic];
     OffsetForLeaderEpoch => offset_for_leader_epoch::start, [Describe Topic, ClusterAction Cluster];
+    PurgeTrash => trash::purge::start, (cluster Alter);
     PushTelemetry => client_telemetry::push, anyone;
     RemoveRaftVoter => raft_voters::remove, (cluster Alter);
     RenewDelegationToken => delegation_tokens::renew, anyone;

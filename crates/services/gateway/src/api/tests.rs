@@ -38,5 +38,6 @@ mod streams_group_service;
 mod streams_groups;
 mod transaction_service;
 mod transactions;
+mod trash;
 mod unauthenticated_clients;
 mod waiting_calls;

@@ -25,6 +25,7 @@ pub(super) struct Script {
     pub(super) parks_joins: bool,
     /// More values of the static configuration.
     pub(super) file: Vec<(&'static str, &'static str)>,
+    pub(super) trash: v1::ListTrashReply,
     /// The names of the calls, in order.
     pub(super) calls: Vec<&'static str>,
     pub(super) transaction_requests: TransactionRequests,
@@ -276,6 +277,11 @@ impl BrokerControl for FakeBroker {
     ) -> Result<Response<v1::SkipDamageReply>, Status> {
         let ranges = request.into_inner().confirmed;
         Ok(Response::new(v1::SkipDamageReply { ranges }))
+    }
+
+    async fn list_trash(&self, _: Request<v1::ListTrashRequest>) -> Result<Response<v1::ListTrashReply>, Status> {
+        self.called("list_trash")?;
+        Ok(Response::new(self.script.lock().trash.clone()))
     }
 
     async fn confirm_loss(

@@ -248,6 +248,13 @@ impl Controller for FakeController {
         change!(self, request, AlterSafeMode, Change)
     }
 
+    async fn purge_trash(
+        &self,
+        request: Request<v1::PurgeTrashRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        change!(self, request, PurgeTrash, Change)
+    }
+
     async fn unregister_broker(
         &self,
         request: Request<v1::UnregisterBrokerRequest>,

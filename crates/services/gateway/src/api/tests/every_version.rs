@@ -89,6 +89,7 @@ pub(super) async fn all(round: &mut Round) {
     transactions::transactions(round).await;
     partitions::partitions(round).await;
     cluster::cluster_wide(round).await;
+    cluster::trash(round).await;
     cluster::changes(round).await;
     groups::members(round).await;
     groups::offsets(round).await;

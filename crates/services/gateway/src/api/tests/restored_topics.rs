@@ -7,7 +7,7 @@ use strom_proto::v1::metadata_record::Record;
 
 use super::cluster::Cluster;
 
-fn restore(name: &str, configs: &[(&str, &str)]) -> CreateTopicsRequest {
+pub(super) fn restore(name: &str, configs: &[(&str, &str)]) -> CreateTopicsRequest {
     let configs = configs
         .iter()
         .map(|(name, value)| create_topics_request::CreatableTopicConfig {
@@ -27,7 +27,7 @@ fn restore(name: &str, configs: &[(&str, &str)]) -> CreateTopicsRequest {
     }
 }
 
-fn outcome(response: &CreateTopicsResponse) -> (i16, &str) {
+pub(super) fn outcome(response: &CreateTopicsResponse) -> (i16, &str) {
     let topic = &response.topics[0];
     (
         topic.error_code,

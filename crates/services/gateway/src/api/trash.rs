@@ -1,0 +1,203 @@
+//! The requests for the trash, and the survey of all brokers on which they are based.
+
+pub(super) mod describe;
+pub(super) mod purge;
+pub(super) mod restore;
+pub(super) mod retention;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use strom_config::ConfigMap;
+use strom_metadata::{ConfigResource, Image, TRASH_LEVEL};
+use strom_proto::convert::partition_key;
+use strom_proto::v1;
+use strom_trash::deletions::{TopicLayout, TrashInventory};
+use strom_types::{ErrorCode, Offset, TopicId, TopicIdPartition};
+
+use super::Call;
+use super::admin::ApiError;
+use super::concurrent::join_all;
+use super::fan_out::fan_out;
+use crate::brokers::Broker;
+use crate::error_codes::read_call_code;
+
+/// Brokers may have to read from the object store.
+const LIST_TIMEOUT: Duration = Duration::from_secs(15);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+const TOPIC_NAME_BYTES_MAX: usize = 249;
+/// The timestamp with which ListOffsets returns the log start.
+const EARLIEST: i64 = -2;
+
+/// What the brokers and the metadata know of the trash.
+struct TrashSurvey {
+    image: Arc<Image>,
+    inventory: TrashInventory,
+    /// By running broker, without the copies. An error is the reason why it has not answered.
+    replies: BTreeMap<i32, Result<v1::ListTrashReply, String>>,
+}
+
+impl TrashSurvey {
+    /// Covers the topics that have had this name, or all topics.
+    async fn take(call: &Call, name: Option<&str>) -> Result<Self, ApiError> {
+        let image = call.gateway.metadata().image();
+        if image.feature_level() < TRASH_LEVEL {
+            let message = format!(
+                "The trash needs strom.version {TRASH_LEVEL}, and the cluster has {}. Run `strom features upgrade`.",
+                image.feature_level()
+            );
+            return Err(ApiError::refused(ErrorCode::UnsupportedVersion, message));
+        }
+        // For brokers, an empty name means all topics.
+        if name.is_some_and(|name| name.is_empty() || name.len() > TOPIC_NAME_BYTES_MAX) {
+            let message = "The topic's name is empty or too long.";
+            return Err(ApiError::refused(ErrorCode::InvalidRequest, message));
+        }
+        let mut replies = list_trash(call, &image, name.unwrap_or_default(), LIST_TIMEOUT).await;
+        // The brokers may have been ahead of this gateway.
+        let image = call.gateway.metadata().image();
+        let mut inventory = TrashInventory {
+            silent_brokers: image.brokers().map(|broker| broker.id.get()).collect(),
+            ..Default::default()
+        };
+        for (id, reply) in &mut replies {
+            let Ok(reply) = reply else { continue };
+            inventory.copies.append(&mut reply.copies);
+            if reply.problems.is_empty() {
+                inventory.silent_brokers.remove(id);
+            }
+        }
+        let trashed = image
+            .trashed_topics()
+            .filter(|topic| name.is_none_or(|name| topic.name == name));
+        let listed = inventory.copies.iter().map(|copy| &copy.topic_id);
+        let ids = listed.chain(trashed.map(|topic| &topic.topic_id));
+        let live = name
+            .and_then(|name| image.topic_by_name(name))
+            .map(|topic| topic.id);
+        let ids: BTreeSet<TopicId> = ids.filter_map(|id| TopicId::from_slice(id)).chain(live).collect();
+        let topics = ids.into_iter().filter_map(|id| Some((id, layout(&image, id)?)));
+        inventory.topics = topics.collect();
+        Ok(TrashSurvey {
+            image,
+            inventory,
+            replies,
+        })
+    }
+
+    fn stopped_brokers(&self) -> Vec<i32> {
+        let ids = self.image.brokers().map(|broker| broker.id.get());
+        ids.filter(|id| !self.replies.contains_key(id)).collect()
+    }
+
+    /// Why the trash may have more.
+    fn problems(&self) -> Vec<String> {
+        let stopped = self.stopped_brokers().into_iter();
+        let mut problems: Vec<String> = stopped.map(|id| format!("broker {id} is not running")).collect();
+        for (id, reply) in &self.replies {
+            match reply {
+                Ok(reply) => {
+                    problems.extend(reply.problems.iter().map(|text| format!("broker {id}: {text}")))
+                }
+                Err(error) => problems.push(format!("broker {id} has not answered: {error}")),
+            }
+        }
+        problems
+    }
+
+    /// The own configs of a live or deleted topic.
+    fn configs(&self, topic: TopicId) -> ConfigMap {
+        match self.image.trashed_topic(topic) {
+            Some(trashed) => trashed.configs.clone(),
+            None => self.image.config_map(&ConfigResource::Topic(topic)),
+        }
+    }
+}
+
+fn layout(image: &Image, id: TopicId) -> Option<TopicLayout> {
+    let Some(topic) = image.topic(id) else {
+        let trashed = image.trashed_topic(id)?;
+        let restored = TopicId::from_slice(&trashed.restored_topic_id);
+        return Some(TopicLayout {
+            name: trashed.name.clone(),
+            deleted_ms: Some(trashed.deleted_ms),
+            is_restored: restored.is_some_and(|id| image.topic(id).is_some()),
+            partitions: trashed.partitions.clone(),
+        });
+    };
+    let partitions = topic.partitions.values().map(|state| v1::TrashedPartition {
+        leader_epoch: state.leader_epoch.get(),
+        replicas: state.target_replicas().map(|id| id.get()).collect(),
+        complete_replicas: state.isr.iter().chain(&state.elr).map(|id| id.get()).collect(),
+    });
+    Some(TopicLayout {
+        name: topic.name.to_string(),
+        partitions: partitions.collect(),
+        ..Default::default()
+    })
+}
+
+fn running_brokers(call: &Call, image: &Image) -> Vec<Broker> {
+    let ids = image.live_brokers().map(|broker| broker.id);
+    ids.filter_map(|id| call.gateway.brokers().get(image, id))
+        .collect()
+}
+
+/// The brokers first apply the metadata of `image`, so they list a topic that a client has just deleted.
+async fn list_trash(
+    call: &Call,
+    image: &Image,
+    topic: &str,
+    limit: Duration,
+) -> BTreeMap<i32, Result<v1::ListTrashReply, String>> {
+    let replies = running_brokers(call, image).into_iter().map(|broker| {
+        let request = v1::ListTrashRequest {
+            topic: topic.to_owned(),
+            metadata_offset: image.index.get(),
+        };
+        async move {
+            let reply = broker.control(limit, |mut stub| async move { stub.list_trash(request).await });
+            (broker.id.get(), reply.await.map_err(|error| error.to_string()))
+        }
+    });
+    join_all(replies).await.into_iter().collect()
+}
+
+/// The offsets that a `read_committed` consumer gets from ListOffsets, as far as the leaders answer.
+async fn leader_offsets(
+    call: &Call,
+    image: &Image,
+    keys: &[TopicIdPartition],
+    timestamp: i64,
+) -> BTreeMap<TopicIdPartition, Offset> {
+    let mut requested = Vec::new();
+    for key in keys {
+        let state = image.partition(*key).ok_or(ErrorCode::UnknownTopicOrPartition);
+        let leader = state.and_then(|state| call.gateway.brokers().leader(image, state));
+        let query = v1::ListOffsetsPartition {
+            key: Some(partition_key(*key)),
+            current_leader_epoch: -1,
+            timestamp,
+            read_from: None,
+        };
+        requested.push(leader.map(|leader| (leader, query)));
+    }
+    let send = |broker: Broker, partitions| async move {
+        let request = v1::ListOffsetsRequest {
+            read_committed: true,
+            partitions,
+            ..Default::default()
+        };
+        let reply = broker.control(LOOKUP_TIMEOUT, |mut stub| async move {
+            stub.list_offsets(request).await
+        });
+        Ok(reply.await?.partitions)
+    };
+    let answers = fan_out(requested, read_call_code, send).await;
+    let offsets = keys.iter().zip(answers).filter_map(|(key, answer)| {
+        let answer: v1::ListOffsetsPartitionReply = answer.ok()?;
+        (answer.error == 0).then_some((*key, answer.offset))
+    });
+    offsets.collect()
+}

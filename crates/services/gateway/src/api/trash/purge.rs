@@ -1,0 +1,91 @@
+//! PurgeTrash (key 20011, only in Strom): destroys deleted records, also on brokers that start later.
+
+use strom_grpc_client::RetrySafety;
+use strom_kafka_codec::Decoder;
+use strom_kafka_codec::messages::{PurgeTrashRequest, PurgeTrashResponse};
+use strom_proto::v1;
+use strom_tasks::random_id;
+use strom_types::{ErrorCode, TopicIdPartition};
+
+use super::{EARLIEST, TrashSurvey, leader_offsets};
+use crate::api::admin::{ADMIN_TIMEOUT, ApiError, Deadline, change};
+use crate::api::call::unary;
+use crate::api::{Call, Start};
+
+pub(in crate::api) fn start(call: Call, body: Decoder) -> Start {
+    unary(call, body, handle)
+}
+
+async fn handle(call: Call, request: PurgeTrashRequest) -> PurgeTrashResponse {
+    match purge(&call, &request).await {
+        Ok(offset) => PurgeTrashResponse {
+            metadata_offset: i64::try_from(offset).unwrap_or(i64::MAX),
+            ..Default::default()
+        },
+        Err(error) => PurgeTrashResponse {
+            error_code: error.code(),
+            error_message: error.message,
+            ..Default::default()
+        },
+    }
+}
+
+async fn purge(call: &Call, request: &PurgeTrashRequest) -> Result<u64, ApiError> {
+    let name = request.topic.as_deref();
+    if name.is_some() == request.all_topics {
+        let message = "A purge needs either one topic or all topics.";
+        return Err(ApiError::refused(ErrorCode::InvalidRequest, message));
+    }
+    let survey = TrashSurvey::take(call, name).await?;
+    let keys = live_partitions(&survey);
+    let starts = leader_offsets(call, &survey.image, &keys, EARLIEST).await;
+    let starts = starts
+        .into_iter()
+        .map(|(key, start)| ((key.topic_id, key.partition), start));
+    let mut purges = survey.inventory.purges(&starts.collect());
+    if request.all_topics {
+        purges.insert(0, v1::TrashPurgeRecord::default());
+    }
+    if purges.is_empty() {
+        let hint = match survey.problems().first() {
+            Some(problem) => {
+                format!(" However, {problem}. Only a purge of all topics covers what it may have.")
+            }
+            None => String::new(),
+        };
+        let message = format!("Neither the cluster nor its trash has a topic with this name.{hint}");
+        return Err(ApiError::refused(ErrorCode::InvalidRequest, message));
+    }
+    for purge in &mut purges {
+        purge.id = random_id().as_u64_pair().1.max(1);
+    }
+    let changed = change(
+        call,
+        Deadline::after(ADMIN_TIMEOUT),
+        RetrySafety::Idempotent,
+        v1::PurgeTrashRequest { purges },
+        |mut stub, request| async move { stub.purge_trash(request).await },
+    )
+    .await?;
+    let event = format!("purged {}", name.unwrap_or("all topics"));
+    call.gateway.audit().changed(call.audited(), "trash", &event);
+    Ok(changed.reply.metadata_offset)
+}
+
+fn live_partitions(survey: &TrashSurvey) -> Vec<TopicIdPartition> {
+    let mut keys = Vec::new();
+    for topic in survey
+        .inventory
+        .topics
+        .keys()
+        .filter_map(|id| survey.image.topic(*id))
+    {
+        keys.extend(
+            topic
+                .partitions
+                .keys()
+                .map(|partition| TopicIdPartition::new(topic.id, *partition)),
+        );
+    }
+    keys
+}
