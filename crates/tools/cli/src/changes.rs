@@ -3,3 +3,4 @@
 pub(crate) mod config_plan;
 pub(crate) mod outcome;
 pub(crate) mod reassign;
+pub(crate) mod restore;

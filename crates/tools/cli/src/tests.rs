@@ -33,6 +33,7 @@ mod top;
 mod topic_patterns;
 mod topic_restore;
 mod transactions;
+mod trash;
 
 use std::io::{self, Write};
 use std::path::PathBuf;

@@ -28,5 +28,6 @@ pub(crate) mod support_bundle;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod trace;
+pub(crate) mod trash;
 pub(crate) mod txn;
 pub(crate) mod user;

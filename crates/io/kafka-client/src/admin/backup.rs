@@ -7,6 +7,8 @@ use super::cluster::supports_level;
 use crate::{Client, Deadline, KafkaError, Target};
 
 const DESCRIBE_BACKUP_LEVEL: i16 = 9;
+/// Part of the error of a cluster without an object store. An unreadable backup has the same error code.
+pub const NO_BACKUP: &str = "has no backup";
 
 /// The times that can be restored, and the deleted topics: those with the name `topic`, or all. `None` if the
 /// server does not have this request.

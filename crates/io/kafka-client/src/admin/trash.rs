@@ -6,10 +6,10 @@ use serde::Serialize;
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::describe_trash_response::DescribedEntry;
 use strom_kafka_codec::messages::{
-    DescribeTrashRequest, DescribeTrashResponse, DescribeTrashRetentionRequest, DescribeTrashRetentionResponse,
-    PurgeTrashRequest, PurgeTrashResponse,
+    DescribeTrashRequest, DescribeTrashResponse, DescribeTrashRetentionRequest,
+    DescribeTrashRetentionResponse, PurgeTrashRequest, PurgeTrashResponse,
 };
-use strom_types::{ErrorCode, Offset, TopicId};
+use strom_types::{ErrorCode, Offset, kafka_uuid};
 
 use super::cluster::supports_level;
 use crate::{Client, Deadline, KafkaError, Target};
@@ -96,7 +96,7 @@ impl TrashItem {
         TrashItem {
             id: entry.id.as_str().to_owned(),
             topic: entry.topic.as_str().to_owned(),
-            topic_id: TopicId(entry.topic_id).to_string(),
+            topic_id: kafka_uuid(entry.topic_id),
             reason: entry.reason.as_str().to_owned(),
             deleted_at: entry.deleted_ms,
             remaining_ms: u64::try_from(entry.remaining_ms).unwrap_or(0),
@@ -168,8 +168,8 @@ pub async fn describe_trash_after(
     })
 }
 
-/// Purges all topics that have had this name, or all topics. Returns the metadata offset of the purge. The brokers remove
-/// the bytes afterwards.
+/// Purges all topics that have had this name, or all topics. Returns the metadata offset of the purge. The brokers
+/// remove the bytes afterwards.
 pub async fn purge_trash(client: &Client, topic: Option<&str>) -> Result<i64, KafkaError> {
     require_trash(client).await?;
     let build = |_: i16, _: Deadline| PurgeTrashRequest {

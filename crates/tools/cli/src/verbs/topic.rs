@@ -10,6 +10,7 @@ mod list;
 mod offsets;
 mod restore;
 mod skip_damage;
+mod trash_notice;
 
 use clap::{Args, Subcommand};
 

@@ -3,6 +3,7 @@
 use clap::Args;
 use strom_types::{ErrorCode, is_internal_topic};
 
+use super::trash_notice::TrashNotice;
 use crate::args::TopicNames;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
@@ -30,12 +31,15 @@ pub(super) async fn run(args: &DeleteArgs, client: &Client, output: &mut Output)
         // Do not ask about a topic that does not exist.
         client.topics(&names).await?;
     }
-    let plan = format!("to delete, with all records: {}", names.join(", "));
+    let trash = TrashNotice::of(&names, client).await;
+    let plan = format!("to delete, with all records: {}{}", names.join(", "), trash.text);
     if output.is_attended() && !args.yes && are_backed_up(&names, client).await {
         let plan = format!(
             "{plan}\nThe backup keeps the records for strom.backup.retention.ms, and `strom topic restore` restores them."
         );
         output.confirm_at_terminal(&plan, false)?;
+    } else if trash.keeps_all {
+        output.confirm_reversible(&plan, args.yes)?;
     } else {
         output.confirm(&plan, args.yes)?;
     }

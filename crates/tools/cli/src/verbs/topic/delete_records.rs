@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
+use super::trash_notice::TrashNotice;
 use crate::args::partition_selection::{Selection, resolve};
 use crate::changes::outcome::report_failures;
 use crate::datetime::Timestamp;
@@ -92,10 +93,16 @@ pub(super) async fn run(args: &DeleteRecordsArgs, client: &Client, output: &mut 
         .iter()
         .map(|(key, offset)| format!("{key} before {offset}"))
         .collect();
-    output.confirm(
-        &format!("to delete, for all consumers: {}", plan.join(", ")),
-        args.yes,
-    )?;
+    let mut topics: Vec<String> = before.keys().map(|key| key.topic.to_string()).collect();
+    topics.dedup();
+    let trash = TrashNotice::of(&topics, client).await;
+    let plan = format!("to delete, for all consumers: {}{}", plan.join(", "), trash.text);
+    if trash.keeps_all {
+        let plan = format!("{plan} They can only be restored into a new topic.");
+        output.confirm_reversible(&plan, args.yes)?;
+    } else {
+        output.confirm(&plan, args.yes)?;
+    }
     let deleted = client.delete_records(&before).await?;
     let (mut partitions, mut failures) = (Vec::new(), Vec::new());
     for (key, result) in deleted {

@@ -1,0 +1,147 @@
+//! `strom trash`, and the other commands that use the trash, against a scripted broker.
+
+use strom_kafka_codec::ApiKey;
+use strom_kafka_codec::messages::create_topics_response::CreatableTopicResult;
+use strom_kafka_codec::messages::describe_trash_response::{DescribedEntry, FormerGroup};
+use strom_kafka_codec::messages::describe_trash_retention_response::TopicTrashRetention;
+use strom_kafka_codec::messages::*;
+
+use super::fake_broker::{Answer, Call, FakeBroker, api_versions};
+use super::strom;
+use crate::ExitCode;
+
+fn listing() -> DescribeTrashResponse {
+    let entries = [("aa", "deleted"), ("bb", "truncated")].map(|(id, reason)| DescribedEntry {
+        id: id.into(),
+        topic: "orders".into(),
+        reason: reason.into(),
+        former_limits: vec!["retention.ms=1000".into()],
+        groups: vec![FormerGroup {
+            group_id: "readers".into(),
+            is_restorable: true,
+            is_restored: false,
+        }],
+        ..Default::default()
+    });
+    DescribeTrashResponse {
+        entries: entries.into(),
+        stopped_brokers: vec![3],
+        ..Default::default()
+    }
+}
+
+/// The backup lacks `orders`, and only the entry `aa` can be restored.
+fn answer(call: &Call) -> Answer {
+    match call.key {
+        ApiKey::ApiVersions => {
+            let mut versions = api_versions();
+            versions.supported_features[0].max_version = 10;
+            call.reply(&versions)
+        }
+        ApiKey::CreateTopics => {
+            let request: CreateTopicsRequest = call.read();
+            let is_entry = request.topics[0]
+                .configs
+                .iter()
+                .any(|config| config.value.as_deref() == Some("aa"));
+            call.reply(&CreateTopicsResponse {
+                topics: vec![CreatableTopicResult {
+                    error_code: if is_entry { 0 } else { 40 },
+                    error_message: Some("The backup has no topic 'orders' at any restore point.".into()),
+                    ..Default::default()
+                }],
+                ..Default::default()
+            })
+        }
+        ApiKey::DescribeBackup => call.reply(&DescribeBackupResponse {
+            restore_points: 2,
+            ..Default::default()
+        }),
+        ApiKey::DescribeTrash => call.reply(&listing()),
+        ApiKey::PurgeTrash => call.reply(&PurgeTrashResponse::default()),
+        ApiKey::DeleteTopics => call.reply(&DeleteTopicsResponse::default()),
+        _ => call.basics(&[("orders", 1)]),
+    }
+}
+
+#[tokio::test]
+async fn both_restore_commands_take_the_first_entry_and_name_the_others() {
+    let broker = FakeBroker::start(answer).await;
+    for (line, offsets) in [
+        (
+            "trash restore orders --dry-run",
+            "will get their offsets back: readers",
+        ),
+        (
+            "topic restore orders --dry-run --to copy",
+            "do not get their offsets back: readers",
+        ),
+    ] {
+        let ran = strom(&broker.address, line, "").await;
+        assert!(
+            ran.out.contains(offsets) && ran.out.contains("retention.ms=1000"),
+            "{}",
+            ran.err
+        );
+        assert!(ran.err.contains("another one: bb"), "{}", ran.err);
+    }
+    for line in [
+        "topic restore orders --time 2026-12-22T14:03:00Z",
+        "trash restore orders --entry cc",
+    ] {
+        assert_eq!(strom(&broker.address, line, "").await.code, ExitCode::Failed);
+    }
+}
+
+#[tokio::test]
+async fn a_purge_waits_for_the_brokers_and_names_the_remaining_copies() {
+    let mut busy_replies = 0..3;
+    let broker = FakeBroker::start(move |call| {
+        if call.key != ApiKey::DescribeTrash || busy_replies.next().is_none() {
+            return answer(call);
+        }
+        call.reply(&DescribeTrashResponse {
+            purging_brokers: vec![1],
+            ..listing()
+        })
+    })
+    .await;
+    let ran = strom(&broker.address, "trash purge orders", "").await;
+    assert_eq!((ran.code, broker.count(ApiKey::PurgeTrash)), (ExitCode::Usage, 0));
+    let ran = strom(&broker.address, "trash purge orders --yes", "").await;
+    assert_eq!(broker.count(ApiKey::DescribeTrash), 4, "{}", ran.err);
+    assert!(
+        ran.out.contains("when they start: 3") && ran.out.contains("restore points from"),
+        "{}",
+        ran.out
+    );
+}
+
+#[tokio::test]
+async fn a_deletion_says_how_long_the_records_stay() {
+    for (retention_ms, lacks_room, notice) in [
+        (86_400_000, false, "for up to 1 d"),
+        (86_400_000, true, "too full"),
+        (0, false, "strom.trash.retention.ms=0"),
+        (-1, false, "feature level 10"),
+    ] {
+        let broker = FakeBroker::start(move |call| match call.key {
+            ApiKey::DescribeTrashRetention => call.reply(&DescribeTrashRetentionResponse {
+                topics: vec![TopicTrashRetention {
+                    name: "orders".into(),
+                    retention_ms,
+                    lacks_room,
+                }],
+                ..Default::default()
+            }),
+            _ => answer(call),
+        })
+        .await;
+        let ran = strom(&broker.address, "topic delete orders --yes", "").await;
+        assert!(
+            ran.err.contains(notice) && !ran.out.contains("trash"),
+            "{}",
+            ran.err
+        );
+    }
+}
