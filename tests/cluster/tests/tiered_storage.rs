@@ -42,6 +42,7 @@ async fn started(store: &TempDir) -> Cluster {
         .setting("remote.log.storage.system.enable", "true")
         .setting("strom.object.store.url", &url)
         .setting("remote.log.manager.task.interval.ms", "100")
+        .setting("strom.trash.retention.ms", "0")
         .setting("log.retention.check.interval.ms", "100")
         .start()
         .await

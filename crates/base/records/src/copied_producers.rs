@@ -11,7 +11,8 @@ use crate::header::{BatchHeader, HEADER_LEN};
 /// All ids that are assigned to producers are below.
 const COPIES_BEGIN: i64 = 1 << 62;
 
-fn copied_producer_id(id: ProducerId) -> ProducerId {
+/// The producer's id in a copy of its topic.
+pub fn copied_producer_id(id: ProducerId) -> ProducerId {
     match id.get() {
         original @ 0..COPIES_BEGIN => ProducerId(original + COPIES_BEGIN),
         _ => id,

@@ -36,7 +36,7 @@ pub use compact::{
 };
 pub use compression::{compress, decompress};
 pub use control::{ControlError, ControlMarker, MarkerKind};
-pub use copied_producers::{original_producer_id, with_copied_producers};
+pub use copied_producers::{copied_producer_id, original_producer_id, with_copied_producers};
 pub use crc::{CrcError, compute_crc, verify_crc};
 pub use error::RecordError;
 pub use gap::empty_batch;

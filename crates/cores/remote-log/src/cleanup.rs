@@ -32,11 +32,10 @@ impl RemoteLog {
     /// Only a leader that has written a manifest cleans up. Otherwise, a late manifest of a former leader could become
     /// the newest one and name what was deleted.
     pub(crate) fn begin_listing(&mut self, at: LeaderTime, effects: &mut Vec<Effect>) {
-        let is_due = self.cleanup_at.is_some_and(|due| due <= at.now);
-        let may_begin =
-            self.manifests.has_own() && self.deletions.is_empty() && self.listing.may_begin(at.now);
-        if is_due && may_begin {
-            self.listing.begin(());
+        let is_due = self.cleanup_at.is_some_and(|due| due <= at.now) && self.deletions.is_empty();
+        let is_for_purge = self.is_purging() && self.listed_purge < self.config.trash.purge;
+        if (is_due || is_for_purge) && self.manifests.has_own() && self.listing.may_begin(at.now) {
+            self.listing.begin(self.config.trash.purge);
             effects.push(Effect::List);
         }
     }
@@ -47,16 +46,19 @@ impl RemoteLog {
         }
         for object in objects {
             let age_ms = u128::try_from(at.wall.0.saturating_sub(object.modified.0)).unwrap_or(0);
-            let is_needed = match object.id {
-                ObjectId::Segment(id) => self.needs_segment(id),
-                ObjectId::Manifest(id) => !self.manifests.is_superseded(id),
+            let is_old = age_ms > self.config.orphan_interval.as_millis();
+            let is_due = match object.id {
+                ObjectId::Segment(id) if self.needs_segment(id) => false,
+                ObjectId::Segment(id) => self.is_purging() || (is_old && !self.trash_orphan(at, id)),
+                ObjectId::Manifest(id) => is_old && self.manifests.is_superseded(id),
             };
-            if !is_needed && age_ms > self.config.orphan_interval.as_millis() {
+            if is_due {
                 self.delete_object(at, object.id, 0);
             }
         }
         if is_last {
-            self.listing.succeed();
+            self.listed_purge = self.listing.succeed().unwrap_or_default();
+            self.forget_expired_orphans(at);
             self.cleanup_at = Some(at.now + self.config.orphan_interval);
         }
     }

@@ -28,6 +28,18 @@ pub struct Config {
     /// `strom.remote.lost.before.ms`: the leader does not wait for the objects of manifests that were written earlier.
     /// 0 unless an operator has set it recently.
     pub lost_before: WallMs,
+    pub trash: TrashTerms,
+}
+
+/// How long deleted records stay in the object store. The default is no trash.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TrashTerms {
+    /// `strom.trash.retention.ms`, for later deletions.
+    pub retention_ms: u64,
+    /// A restore from the trash reads the topic, so only a purge removes records.
+    pub is_restoring: bool,
+    /// The index of the topic's last purge, or 0.
+    pub purge: MetadataOffset,
 }
 
 /// Which segments of a partition the restore points may need.

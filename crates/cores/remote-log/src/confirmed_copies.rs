@@ -30,6 +30,10 @@ pub struct ConfirmedCopies {
     /// This leader has not looked up the segments below this offset, because its disk lacked them when it was elected.
     /// Followers may still have their local copies.
     pub unchecked_end: Offset,
+    /// This leader has read the segments of the local copies below this offset, and their checksums were right.
+    pub verified_end: Offset,
+    /// It is reading further ones.
+    pub is_verifying: bool,
     found: Option<ManifestId>,
     is_disputed: bool,
     failures: u32,
@@ -42,10 +46,10 @@ impl ConfirmedCopies {
             ManifestSearch::Found | ManifestSearch::NoOtherBroker => {
                 *self = ConfirmedCopies {
                     end,
-                    segments_end: self.segments_end,
-                    unchecked_end: self.unchecked_end,
                     found: (*search == ManifestSearch::Found).then_some(manifest),
-                    ..ConfirmedCopies::default()
+                    is_disputed: false,
+                    failures: 0,
+                    ..*self
                 };
             }
             ManifestSearch::Missing(_) => self.is_disputed = true,

@@ -58,6 +58,16 @@ impl Deletions {
         self.queue.is_empty() && self.request.in_flight().is_none()
     }
 
+    pub(crate) fn have_segments(&self) -> bool {
+        self.pending().any(|deletion| matches!(deletion.object, ObjectId::Segment(_)))
+    }
+
+    pub(crate) fn end_delays(&mut self, now: Mono) {
+        for deletion in &mut self.queue {
+            deletion.due = deletion.due.min(now);
+        }
+    }
+
     pub(crate) fn next_due(&self) -> Option<Mono> {
         self.queue.front().map(|deletion| deletion.due)
     }

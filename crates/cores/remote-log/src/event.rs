@@ -5,7 +5,7 @@ use strom_types::{ExpiryHold, MetadataOffset, Mono, Offset, WallMs};
 use crate::config::Config;
 use crate::local_log::LocalLog;
 use crate::manifest::Manifest;
-use crate::names::ObjectId;
+use crate::names::{ObjectId, SegmentId};
 use crate::rebuild::ManifestRemains;
 use crate::segment::UploadedSegment;
 use crate::witness::ManifestWitness;
@@ -16,6 +16,8 @@ pub struct LeaderTime {
     pub now: Mono,
     /// For the expiration of records.
     pub wall: WallMs,
+    /// For new deadlines. It is later than `wall` if this broker's clock is slow.
+    pub timestamp: WallMs,
     pub hold: ExpiryHold,
     /// The latest time at which this broker is known to have led the partition in this leader epoch. `Mono(0)` = not
     /// known yet.
@@ -58,6 +60,8 @@ pub enum Event {
     /// The store has answered that one of the [`newest_objects`](crate::RemoteLog::newest_objects) does not exist, or
     /// that a segment of the log is missing or has the wrong size. This answers no request.
     ObjectMissing(ObjectId),
+    /// The same for a segment of the log whose content is damaged, whatever its size.
+    SegmentDamaged(SegmentId),
     /// The request has failed, or its outcome is unknown.
     Failed(RequestKind),
 

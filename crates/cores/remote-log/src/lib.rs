@@ -25,11 +25,14 @@ mod remote_part;
 mod repair;
 mod repairing;
 mod request;
+mod restorable;
 mod retention;
 mod retired;
 mod rules;
 mod segment;
 mod storing;
+mod trash;
+mod trashing;
 mod uploading;
 mod witness;
 mod written_manifests;
@@ -41,7 +44,7 @@ mod model_tests;
 #[cfg(test)]
 mod rule_tests;
 
-pub use config::{Config, NeededSegments, RemoteMode};
+pub use config::{Config, NeededSegments, RemoteMode, TrashTerms};
 pub use confirmed_copies::{ConfirmedCopies, ManifestSearch};
 pub use effect::{Alarm, Effect, StoredRange};
 pub use event::{Event, LeaderTime, ListedObject, RequestKind};
@@ -56,6 +59,8 @@ pub use names::{
 pub use queries::Lag;
 pub use rebuild::{ManifestRemains, SegmentTail};
 pub use remote_log::{Leadership, RemoteLog};
+pub use restorable::{RestorableRange, SegmentSlice};
 pub use rules::Rules;
 pub use segment::{RemoteSegment, RetiredSegment, Upload, UploadedSegment};
+pub use trash::RemoteTrash;
 pub use witness::ManifestWitness;

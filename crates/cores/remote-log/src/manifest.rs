@@ -14,6 +14,7 @@ use crate::epochs;
 use crate::frame::{FormatError, MANIFEST};
 use crate::names::{ManifestId, SegmentId};
 use crate::segment::{RemoteSegment, RetiredSegment, UploadedSegment};
+use crate::trash::RemoteTrash;
 
 /// With this many segments in the manifest, including retired ones, uploads wait until some have expired.
 pub const SEGMENTS_MAX: usize = 1_000_000;
@@ -30,11 +31,12 @@ pub struct Manifest {
     /// Oldest first, without overlaps. There is a gap where records were neither on the disk of a new leader nor in the
     /// object store.
     pub segments: Vec<RemoteSegment>,
-    /// Segments that are no longer part of the log, in the order of their removal. Restore points still need them.
+    /// Segments that are no longer part of the log, in the order of their removal. Restore points or the trash need them.
     pub retired: Vec<RetiredSegment>,
     /// The topic was not tiered. So records that have left the leader's disk are deleted, also above `log_start`.
     pub is_backup_only: bool,
     pub provenance: Provenance,
+    pub trash: Box<RemoteTrash>,
 }
 
 /// What a manifest passes on to later ones besides its segments. Older releases write none of it.
@@ -53,7 +55,7 @@ pub struct Provenance {
 }
 
 impl Manifest {
-    pub(crate) fn empty(partition: TopicIdPartition, id: ManifestId) -> Self {
+    pub fn empty(partition: TopicIdPartition, id: ManifestId) -> Self {
         Manifest {
             partition,
             id,
@@ -63,6 +65,7 @@ impl Manifest {
             retired: Vec::new(),
             is_backup_only: false,
             provenance: Provenance::default(),
+            trash: Box::default(),
         }
     }
 
@@ -89,6 +92,9 @@ impl Manifest {
             compaction_ended_at: self.provenance.compaction_ended_at.get(),
             metadata_leadership: position.map_or(0, |position| position.leadership),
             metadata_index: position.map_or(0, |position| position.index.get()),
+            cuts: self.trash.encoded_cuts(),
+            orphans: self.trash.encoded_orphans(),
+            purged_index: self.trash.purged.get(),
         })
     }
 
@@ -118,6 +124,7 @@ impl Manifest {
             segments,
             retired,
             is_backup_only: message.is_backup_only,
+            trash: Box::new(RemoteTrash::from_proto(&message)),
             provenance: Provenance {
                 tiered_since: MetadataOffset(message.tiered_since),
                 unlisted_end: message.unlisted_end,
@@ -182,7 +189,8 @@ impl Manifest {
         ranges
     }
 
-    pub(crate) fn append(&mut self, uploaded: &UploadedSegment) {
+    /// The segment must not begin before [`end`](Self::end).
+    pub fn append(&mut self, uploaded: &UploadedSegment) {
         epochs::extend(&mut self.leader_epochs, &uploaded.leader_epochs);
         self.segments.push(uploaded.segment);
     }
@@ -263,6 +271,7 @@ mod tests {
             segments: segments.collect(),
             retired: Vec::new(),
             is_backup_only: true,
+            trash: Box::default(),
             provenance: Provenance {
                 tiered_since: MetadataOffset(11),
                 unlisted_end: 12,

@@ -4,6 +4,7 @@ use strom_types::{LeaderEpoch, Offset};
 
 use crate::epochs;
 use crate::remote_log::RemoteLog;
+use crate::restorable::RestorableRange;
 use crate::segment::RemoteSegment;
 use crate::witness::ManifestWitness;
 
@@ -51,6 +52,11 @@ impl RemoteLog {
         let reaching = ranges.find(|range| range.start < local_start && range.end >= local_start);
         let start = reaching.map_or(local_start, |range| range.start);
         start.max(self.part.manifest().log_start)
+    }
+
+    /// The deleted records that can be restored.
+    pub fn trashed_ranges(&self, local_start: Offset) -> Vec<RestorableRange> {
+        self.part.manifest().trashed_ranges(self.log_start(local_start))
     }
 
     /// Where the remote part ends. `None` if nothing is uploaded.

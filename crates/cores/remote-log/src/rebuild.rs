@@ -67,6 +67,7 @@ impl ManifestRemains {
         let mut manifest = Manifest {
             log_start: offsets.start,
             provenance: previous.provenance,
+            trash: previous.trash.clone(),
             ..empty
         };
         let gapless_start = witness.map_or(0, |witness| witness.gapless_start);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_types::{ExpiryHold, LeaderEpoch, Mono, Offset, TopicIdPartition, WallMs};
+use strom_types::{ExpiryHold, LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition, WallMs};
 use uuid::Uuid;
 
 use crate::config::{Config, RemoteMode};
@@ -10,7 +10,7 @@ use crate::deletions::Deletions;
 use crate::effect::{Alarm, Effect};
 use crate::event::{Event, LeaderTime, RequestKind};
 use crate::local_log::LocalLog;
-use crate::names::ManifestId;
+use crate::names::{ManifestId, SegmentId};
 use crate::remote_part::RemotePart;
 use crate::repair::Repair;
 use crate::request::Request;
@@ -57,7 +57,12 @@ pub struct RemoteLog {
     pub(crate) open_upload_at: Mono,
     pub(crate) manifests: WrittenManifests,
     pub(crate) deletions: Deletions,
-    pub(crate) listing: Request<()>,
+    /// With the index of the last purge before it.
+    pub(crate) listing: Request<MetadataOffset>,
+    /// A search for orphans has begun after this purge, and is complete.
+    pub(crate) listed_purge: MetadataOffset,
+    /// It counts as missing in the next listing of a repair.
+    pub(crate) damaged: Option<SegmentId>,
     /// When to look for objects that no manifest names.
     pub(crate) cleanup_at: Option<Mono>,
     pub(crate) repair: Option<Repair>,
@@ -103,6 +108,8 @@ impl RemoteLog {
             manifests: WrittenManifests::new(first),
             deletions: Deletions::default(),
             listing: Request::default(),
+            listed_purge: MetadataOffset(0),
+            damaged: None,
             cleanup_at: None,
             repair: None,
             replaced_end: 0,
@@ -128,6 +135,10 @@ impl RemoteLog {
             }
             Event::Listed { objects, is_last } => self.on_listed(at, &objects, is_last),
             Event::ObjectMissing(object) => self.on_object_missing(at, object),
+            Event::SegmentDamaged(id) => {
+                self.damaged = Some(id);
+                self.on_object_missing(at, id.into());
+            }
             Event::Deleted => {
                 self.deletions.request.succeed();
             }
@@ -143,7 +154,9 @@ impl RemoteLog {
         } else if self.is_ready {
             effects.extend(self.manifests.confirm(at.led_at).map(Effect::RangeStored));
             self.expire(at);
+            self.update_trash(at);
             self.expire_retired(at);
+            self.continue_purge(at);
             self.continue_repair(at, effects);
             if self.repair.is_none() {
                 self.begin_requests(at, effects);
@@ -201,7 +214,10 @@ impl RemoteLog {
     /// Removes what is no longer to be kept from the manifest.
     fn expire(&mut self, at: LeaderTime) {
         match self.config.mode {
-            RemoteMode::Disabled => return self.part.remove_all(at.wall),
+            RemoteMode::Disabled => {
+                self.part.cut_below(Offset::MAX);
+                return self.part.remove_all(at.wall);
+            }
             // Local retention and DeleteRecords decide which records the log has.
             RemoteMode::BackedUp => return self.part.advance_log_start(self.local.start, at.wall),
             RemoteMode::BackupStopped => return,
@@ -249,6 +265,7 @@ impl RemoteLog {
             self.listing.retry_at(),
             self.deletions.next_due(),
             self.next_expiration(at),
+            self.next_trash_expiry(at).map(|left| at.now + left.min(EXPIRATION_CHECK_MAX)),
             self.cleanup_at,
             waits_for_confirmation.then(|| at.now + CONFIRM_INTERVAL),
             (at.hold == ExpiryHold::All).then(|| at.now + HOLD_CHECK_INTERVAL),

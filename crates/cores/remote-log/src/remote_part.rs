@@ -10,6 +10,7 @@ use crate::epochs::{self, EpochEntry};
 use crate::manifest::{Manifest, Provenance};
 use crate::names::{ManifestId, SegmentId};
 use crate::segment::{RemoteSegment, RetiredSegment, UploadedSegment};
+use crate::trash::RemoteTrash;
 
 /// The remote part of the log, with all changes that are not written yet.
 #[derive(Debug)]
@@ -21,6 +22,15 @@ pub(crate) struct RemotePart {
     is_changed: bool,
     /// Segments that the newest written manifest may still name.
     removed: Vec<RemoteSegment>,
+    /// Records that have left the log and have no deadline yet, and whether they have diverged.
+    cuts: Vec<(Range<Offset>, bool)>,
+}
+
+/// Those of the offsets that a tiered log has in the object store. A log that is only backed up has them on the disks.
+fn tiered_offsets(manifest: &Manifest, offsets: Range<Offset>) -> Range<Offset> {
+    let first = manifest.segments.first().filter(|_| !manifest.is_backup_only);
+    let start = first.map_or(Offset::MAX, |first| first.id.base_offset.max(manifest.log_start));
+    start.max(offsets.start)..manifest.end().min(offsets.end)
 }
 
 impl RemotePart {
@@ -31,6 +41,7 @@ impl RemotePart {
             records_bytes: 0,
             is_changed: false,
             removed: Vec::new(),
+            cuts: Vec::new(),
         }
     }
 
@@ -68,6 +79,7 @@ impl RemotePart {
         now: WallMs,
     ) {
         let deleted_up_to = self.manifest.log_start;
+        self.add_cut(tiered_offsets(&manifest, end..Offset::MAX), true);
         self.change(|own, _| {
             *own = manifest;
             own.truncate(end, now);
@@ -105,8 +117,39 @@ impl RemotePart {
     /// Removes the segments that end at or below the new log start.
     pub(crate) fn advance_log_start(&mut self, log_start: Offset, now: WallMs) {
         if log_start > self.manifest.log_start {
+            self.cut_below(log_start);
             self.change(|manifest, _| manifest.set_log_start(log_start, now));
         }
+    }
+
+    /// Call this before the records below `end` leave the log.
+    pub(crate) fn cut_below(&mut self, end: Offset) {
+        self.add_cut(tiered_offsets(&self.manifest, 0..end), false);
+    }
+
+    fn add_cut(&mut self, offsets: Range<Offset>, is_diverged: bool) {
+        if !offsets.is_empty() {
+            self.cuts.push((offsets, is_diverged));
+        }
+    }
+
+    pub(crate) fn take_cuts(&mut self) -> Vec<(Range<Offset>, bool)> {
+        std::mem::take(&mut self.cuts)
+    }
+
+    pub(crate) fn change_trash(&mut self, change: impl FnOnce(&mut RemoteTrash)) {
+        change(&mut Arc::make_mut(&mut self.manifest).trash);
+        self.is_changed = true;
+    }
+
+    /// The log has no objects, so a purge needs no manifest.
+    pub(crate) fn skip_purge(&mut self, purge: MetadataOffset) {
+        Arc::make_mut(&mut self.manifest).trash.purged = purge;
+    }
+
+    /// Whether segments were given up since the last manifest.
+    pub(crate) fn has_removed(&self) -> bool {
+        !self.removed.is_empty()
     }
 
     /// A change is written with the next manifest.
@@ -155,19 +198,21 @@ impl RemotePart {
         });
     }
 
-    /// Gives up retired segments, so that their objects are deleted. `is_due` also gets the offsets of the log's segments.
+    /// Gives up retired segments that are not in the trash, so that their objects are deleted.
+    /// `is_due` also gets the offsets of the log's segments.
     pub(crate) fn forget_retired(&mut self, is_due: impl Fn(&RetiredSegment, &[Range<Offset>]) -> bool) {
         if !self
             .manifest
             .retired
             .iter()
-            .any(|retired| is_due(retired, &self.ranges))
+            .any(|retired| is_due(retired, &self.ranges) && !self.manifest.trash.keeps(&retired.segment))
         {
             return;
         }
         let live = self.ranges.clone();
         self.change(|manifest, removed| {
-            let due = manifest.retired.extract_if(.., |retired| is_due(retired, &live));
+            let trash = &manifest.trash;
+            let due = manifest.retired.extract_if(.., |one| is_due(one, &live) && !trash.keeps(&one.segment));
             let due: Vec<_> = due.map(|retired| retired.segment).collect();
             // After an unclean leader election, a part of the segment may still belong to the log.
             let mut named = manifest.segment_ids();

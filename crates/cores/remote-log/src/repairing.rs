@@ -55,7 +55,7 @@ impl RemoteLog {
             self.part.forget_missing(&missing.unwrap_or_default());
             self.listing.end_pause();
         } else if self.listing.may_begin(at.now) {
-            self.listing.begin(());
+            self.listing.begin(self.config.trash.purge);
             effects.push(Effect::List);
             if let Some(repair) = &mut self.repair {
                 let manifest = self.part.manifest();
@@ -79,6 +79,7 @@ impl RemoteLog {
         for object in objects {
             if let (ObjectId::Segment(id), Some(unlisted)) = (object.id, &mut repair.unlisted)
                 && unlisted.get(&id) == Some(&object.bytes)
+                && self.damaged != Some(id)
             {
                 unlisted.remove(&id);
             }
@@ -86,6 +87,7 @@ impl RemoteLog {
         if !is_last {
             return;
         }
+        self.damaged = None;
         repair.missing = repair.end_listing();
         let segments = repair.missing.as_ref().map_or(0, BTreeSet::len);
         // The listing may be wrong, so what it lacks is no orphan.

@@ -94,6 +94,7 @@ mod tests {
                 is_backed_up: false,
                 needed: crate::NeededSegments::NONE,
                 active_segment_interval: Duration::from_secs(3_600),
+                trash: Default::default(),
                 orphan_interval: Duration::from_secs(24 * 3_600),
                 history: strom_types::TopicHistory::default(),
                 has_witness: false,

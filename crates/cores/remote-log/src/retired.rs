@@ -1,4 +1,4 @@
-//! When segments that have left the log are deleted: once no restore point can need them.
+//! When segments that have left the log are deleted: once neither restore points nor the trash need them.
 
 use std::ops::Range;
 

@@ -8,6 +8,7 @@ mod queries;
 mod reading;
 mod repair;
 mod settings;
+mod trash;
 mod uploads;
 mod witness;
 
@@ -40,6 +41,7 @@ fn config(mode: RemoteMode) -> Config {
         history: TopicHistory::default(),
         has_witness: false,
         lost_before: WallMs(0),
+        trash: TrashTerms::default(),
     }
 }
 
@@ -98,6 +100,7 @@ fn manifest(ranges: &[(Offset, Offset)]) -> Manifest {
         retired: Vec::new(),
         is_backup_only: false,
         provenance: Provenance::default(),
+        trash: Box::default(),
     }
 }
 
@@ -119,6 +122,7 @@ impl Bench {
                 hold: strom_types::ExpiryHold::None,
                 now: Mono(1),
                 wall: WallMs(NOW_MS),
+                timestamp: WallMs(NOW_MS),
                 led_at: Mono(0),
                 metadata: MetadataOffset(50),
                 witness: None,

@@ -20,4 +20,6 @@ strom_types::switchable_rules! {
     check_rebuilt_manifest,
     /// A segment is no orphan if the manifest may not descend from the one that named it.
     keep_unlisted_segments,
+    /// Records that leave a tiered log stay in its trash.
+    keep_deleted_records,
 }

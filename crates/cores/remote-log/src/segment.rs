@@ -97,7 +97,8 @@ impl RetiredSegment {
     pub(crate) fn diverged_until(&self, config: &Config) -> Option<WallMs> {
         let kept = config.orphan_interval.saturating_mul(DIVERGED_INTERVALS);
         let kept_ms = i64::try_from(kept.as_millis()).unwrap_or(i64::MAX);
-        self.is_diverged
+        let is_purged = self.removed_index.is_some_and(|index| index < config.trash.purge);
+        (self.is_diverged && !is_purged)
             .then_some(WallMs(self.removed_at.0.saturating_add(kept_ms)))
     }
 

@@ -73,7 +73,10 @@ impl RemoteLog {
             },
             has_segments: !manifest.segments.is_empty(),
         };
-        let witness = ManifestWitness::of(&manifest, at.wall);
+        let witness = match self.config.needed.end {
+            0 => ManifestWitness::without_retired(&manifest, at.wall),
+            _ => ManifestWitness::of(&manifest, at.wall),
+        };
         let earlier_objects = self.newest_objects().len();
         self.manifests.request.begin(ManifestWrite {
             witness,

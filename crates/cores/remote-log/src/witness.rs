@@ -31,7 +31,16 @@ pub struct ManifestWitness {
 
 impl ManifestWitness {
     pub fn of(manifest: &Manifest, now: WallMs) -> Self {
-        let (ranges, end) = (stored_offsets(manifest), manifest.end());
+        Self::with_offsets(manifest, &stored_offsets(manifest), now)
+    }
+
+    /// For a log without restore points. Its leader must not wait for lost segments that only the trash had.
+    pub(crate) fn without_retired(manifest: &Manifest, now: WallMs) -> Self {
+        Self::with_offsets(manifest, &manifest.ranges(), now)
+    }
+
+    fn with_offsets(manifest: &Manifest, ranges: &[Range<Offset>], now: WallMs) -> Self {
+        let end = manifest.end();
         let first_offset = ranges.first().map_or(end, |first| first.start);
         ManifestWitness {
             id: manifest.id,
@@ -39,7 +48,7 @@ impl ManifestWitness {
             log_start: manifest.log_start,
             end,
             first_offset,
-            offset_count: count_within(&ranges, first_offset..end),
+            offset_count: count_within(ranges, first_offset..end),
             gapless_start: manifest.ranges().last().map_or(end, |last| last.start),
             last_upload_epoch: manifest
                 .segments

@@ -96,6 +96,8 @@ impl PartitionTrash {
                 ..bucket_copy(range)
             }));
         }
+        let diverged = self.bucket.iter().filter(|range| range.reason == Reason::Truncated);
+        copies.extend(diverged.map(bucket_copy));
         for copy in &mut copies {
             copy.topic_id = topic_id_bytes(partition.topic_id);
             copy.topic = topic.to_owned();

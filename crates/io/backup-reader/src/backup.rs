@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strom_backup::{BackupFolder, BackupObjectId, MetadataCopy, RestorePoint, RestorePointId};
 use strom_metadata::Image;
-use strom_object_store::ObjectStore;
+use strom_object_store::{DeletionReason, ObjectStore};
 use strom_remote_log::PartitionFolder;
 use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
 use uuid::Uuid;
@@ -70,9 +70,14 @@ impl Backup {
         self.store.put(&name, bytes::Bytes::from_static(b"clock")).await?;
         let listed = self.store.list_all(&folder).await;
         // It does no harm if the object stays, for example in a locked bucket.
-        let _ = self.store.delete(vec![name.clone()]).await;
+        let _ = self.store.delete(vec![name.clone()], DeletionReason::Probe).await;
         let own = listed?.into_iter().find(|object| object.name == name);
         Ok(own.map(|object| object.modified))
+    }
+
+    /// Deletes objects because an operator has asked for it.
+    pub async fn delete_objects(&self, names: Vec<String>) -> Result<(), BackupError> {
+        Ok(self.store.delete(names, DeletionReason::Requested).await?)
     }
 
     /// A damaged restore point must not hide all others.

@@ -122,6 +122,24 @@ impl DiskCache {
         &self.0.metrics
     }
 
+    /// Deletes the pieces of all objects in these folders. Returns `false` if some may be left on the disk.
+    pub async fn purge(&self, folders: &[String]) -> bool {
+        let files = {
+            let is_purged = |name: &str| folders.iter().any(|folder| name.starts_with(folder.as_str()));
+            let mut state = self.0.state.lock();
+            state.in_memory.retain(|(id, _)| !is_purged(&id.object));
+            state.on_disk.remove_objects(is_purged)
+        };
+        for file in files {
+            if let Err(error) = self.0.folder.remove(file).await {
+                self.0.pause_disk(&error);
+                break;
+            }
+        }
+        // The disk is emptied at the end of its pause.
+        self.0.state.lock().is_disk_usable
+    }
+
     /// Bytes on the disk.
     pub fn bytes(&self) -> u64 {
         self.0.state.lock().on_disk.bytes()

@@ -5,6 +5,7 @@ mod answers;
 mod backend;
 mod cache;
 mod copying;
+mod deletion;
 mod error;
 mod failure;
 #[cfg(feature = "fault-store")]
@@ -28,6 +29,7 @@ mod write_failures;
 
 pub use access::Access;
 pub use cache::{CacheConfig, CacheMetrics, CacheReader, CachedObject, DiskCache};
+pub use deletion::DeletionReason;
 pub use error::{Error, ErrorKind};
 #[cfg(feature = "fault-store")]
 pub use faults::Fault;

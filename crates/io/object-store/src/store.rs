@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStoreExt};
 use strom_config::ObjectStoreUrl;
@@ -26,9 +25,6 @@ use crate::request::{Request, RequestKind};
 use crate::requests::{DEADLINE, Requests};
 use crate::settings::{SettingsError, can_seek, check_conflicts, client_settings, credentials_hint};
 use crate::upload::{Upload, put};
-
-/// Requests that delete objects at the same time.
-const DELETIONS_MAX: usize = 20;
 
 /// A bucket or a folder. Cheap to clone. Names of objects are paths without a slash at either end.
 ///
@@ -305,29 +301,9 @@ impl ObjectStore {
         Ok(names.map(str::to_owned).collect())
     }
 
-    /// Deletes several objects at a time. Objects that do not exist count as deleted. If this returns an error, the
-    /// others have still been tried. [`Error::Locked`] means that all objects that are left are locked.
-    pub async fn delete(&self, names: Vec<String>) -> Result<(), Error> {
-        let deletions = stream::iter(names).map(|name| self.delete_one(name));
-        let mut outcomes: Vec<Result<(), Error>> = deletions.buffer_unordered(DELETIONS_MAX).collect().await;
-        outcomes.sort_by_key(|outcome| matches!(outcome, Err(Error::Locked { .. })));
-        outcomes.into_iter().collect()
-    }
-
-    async fn delete_one(&self, name: String) -> Result<(), Error> {
-        let path = self.path(&name);
-        let send = |store: Arc<dyn object_store::ObjectStore>| {
-            let path = path.clone();
-            async move { Ok(store.delete(&path).await?) }
-        };
-        let request = Request {
-            kind: RequestKind::Delete,
-            name: &name,
-        };
-        match self.requests.run(request, send).await {
-            Err(Error::NotFound { .. }) => Ok(()),
-            answer => answer,
-        }
+    /// Whether the store itself notices damage of its objects. A folder does not.
+    pub fn has_checksums(&self) -> bool {
+        matches!(*self.requests.backend, Backend::Service(_))
     }
 }
 

@@ -15,6 +15,7 @@ mod part;
 mod pins;
 mod record_deletions;
 mod replaced_increments;
+mod retention;
 mod rollback;
 mod topic_deletions;
 mod verification;

@@ -21,6 +21,7 @@ pub mod partition;
 pub mod partitions;
 pub mod producer_ids;
 pub mod remote_log;
+pub mod remote_trash;
 pub mod replication;
 pub mod replication_quota;
 pub mod restore_progress;

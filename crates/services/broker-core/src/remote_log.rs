@@ -1,6 +1,8 @@
 //! What a replica knows of the part of its log that is in the object store. The leader of a tiered or backed-up partition
 //! has a [`RemoteLog`] as long as it leads. `tiering` drives it.
 
+pub mod manifests;
+mod segment_batches;
 mod storage;
 
 use strom_config::{RemoteLogMode, TopicConfig};
@@ -9,6 +11,7 @@ use strom_remote_log::{Config, ConfirmedCopies, RemoteLog, RemoteMode};
 use strom_replication::RemoteEnd;
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset};
 
+pub use segment_batches::SegmentBatches;
 pub use storage::RemoteStorage;
 
 /// The remote part of one replica's log. Its lock may be taken while the partition's lock is held, but not the other way

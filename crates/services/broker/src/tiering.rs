@@ -5,12 +5,13 @@ mod confirmed_metadata;
 mod local_changes;
 mod local_copies;
 mod local_log;
-mod manifests;
 mod remote_ends;
 mod removed_topics;
 mod requests;
 mod shared_store;
+mod trash;
 mod upload;
+mod verification;
 mod witnesses;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,7 @@ use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::{Images, PartitionEvent};
 use strom_broker_core::partition::{Partition, TICK};
 use strom_broker_core::remote_log::RemoteStorage;
+use strom_broker_core::remote_log::manifests::ManifestReader;
 use strom_broker_core::tick_queue::TickQueue;
 use strom_config::TieredStorageConfig;
 use strom_grpc_client::Peers;
@@ -38,7 +40,6 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use tracing::error;
 
 use confirmed_metadata::ConfirmedMetadata;
-use manifests::ManifestReader;
 use remote_ends::RemoteEndSearch;
 use requests::RequestSender;
 use upload::UploadLimits;
@@ -69,6 +70,8 @@ struct Inner {
     /// Manifests to record in the metadata.
     unrecorded: Mutex<BTreeMap<TopicIdPartition, ManifestWitness>>,
     has_unrecorded: Notify,
+    /// The trash may have released the objects of a removed topic.
+    trash_changed: Notify,
     /// Leaderships that the broker's status shows as waiting.
     waiting: Mutex<BTreeSet<(TopicIdPartition, LeaderEpoch)>>,
     ticks: TickQueue,
@@ -104,6 +107,7 @@ impl RemoteLogs {
             metadata: Mutex::default(),
             unrecorded: Mutex::default(),
             has_unrecorded: Notify::new(),
+            trash_changed: Notify::new(),
             waiting: Mutex::default(),
             ticks: TickQueue::default(),
             requests: Semaphore::new(REQUESTS_MAX),
@@ -151,6 +155,7 @@ impl RemoteLogs {
         every.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let compare_every = self.settings().task_interval;
         let mut compared: Option<Instant> = None;
+        let mut image = (self.inner.images)();
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -161,7 +166,7 @@ impl RemoteLogs {
             self.start_searches();
             self.forget_ended_waits();
             let changed = take(&mut *self.inner.changed.lock());
-            let all = compared.is_none_or(|at| at.elapsed() >= compare_every);
+            let all = self.follow_trash(&mut image) || compared.is_none_or(|at| at.elapsed() >= compare_every);
             if all {
                 compared = Some(Instant::now());
             }
@@ -191,12 +196,7 @@ impl RemoteLogs {
     }
 
     fn manifests(&self, store: ObjectStore, partition: TopicIdPartition) -> ManifestReader {
-        let folder = PartitionFolder::new(&self.inner.storage.cluster_id, partition);
-        ManifestReader {
-            store,
-            folder,
-            partition,
-        }
+        ManifestReader::new(store, &self.inner.storage.cluster_id, partition)
     }
 
     /// The alarm with the name of its object.
@@ -270,6 +270,7 @@ impl RemoteLogs {
             let at = LeaderTime {
                 now: partition.clock().mono(),
                 wall,
+                timestamp: partition.expiry_clock().timestamp(),
                 hold: partition.expiry_clock().hold(),
                 led_at,
                 // Read under the lock, so that no restore point notes the log start between the index and the step.

@@ -18,6 +18,7 @@ fn node(store: &TempDir) -> ClusterBuilder {
         .setting("strom.backup.interval.ms", "100")
         .setting("strom.internal.backup.cleanup.interval.ms", "100")
         .setting("strom.internal.backup.expiry.delay.ms", "100")
+        .setting("strom.trash.retention.ms", "0")
         .setting("remote.log.manager.task.interval.ms", "100")
         .allow_log(BROKEN)
 }

@@ -46,6 +46,7 @@ fn manifest(segments: Vec<RemoteSegment>, history: &[(i32, Offset)]) -> Manifest
         segments,
         retired: Vec::new(),
         is_backup_only: false,
+        trash: Box::default(),
         provenance: Default::default(),
     }
 }

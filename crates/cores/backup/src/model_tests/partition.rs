@@ -340,6 +340,7 @@ impl World {
                 .needs
                 .segments(partition.key, self.controller.usage()),
             active_segment_interval: Duration::from_secs(8),
+            trash: Default::default(),
             orphan_interval: Duration::from_secs(15),
             history: Default::default(),
             has_witness: false,
@@ -369,6 +370,7 @@ impl World {
                 hold: strom_types::ExpiryHold::None,
                 now,
                 wall,
+                timestamp: wall,
                 led_at: now,
                 metadata: self.index,
                 witness: None,

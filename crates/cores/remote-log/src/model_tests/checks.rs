@@ -6,7 +6,7 @@ use strom_types::{Offset, WallMs};
 
 use super::broker::{Broker, SEGMENT_RECORDS_MAX};
 use crate::model_store::{Content, RECORD_BYTES, Record, Store};
-use crate::{Config, ObjectId, RemoteLog};
+use crate::{Config, ObjectId, RemoteLog, SegmentId};
 
 pub(super) type Verdict = Result<(), String>;
 
@@ -58,6 +58,25 @@ impl CommittedRecords {
         }
         self.start = self.start.min(leader.end());
         self.forget_below(self.start);
+    }
+}
+
+/// Until when the segments must stay that were part of the log.
+#[derive(Default)]
+pub(super) struct TrashedSegments(BTreeMap<SegmentId, WallMs>);
+
+impl TrashedSegments {
+    pub(super) fn check(&mut self, store: &Store, leader: &RemoteLog, now: WallMs) -> Verdict {
+        let until = WallMs(now.0.saturating_add_unsigned(leader.config.trash.retention_ms));
+        // Every later leader finds these.
+        let stored_end = leader.stored().map_or(0, |range| range.remote_end);
+        let stored = leader.segments_between(leader.deleted_end(), stored_end);
+        self.0.extend(stored.iter().map(|segment| (segment.id, until)));
+        self.0.retain(|_, until| *until > now);
+        match self.0.keys().find(|id| !store.objects.contains_key(&ObjectId::Segment(**id))) {
+            Some(id) => Err(format!("{id:?} was deleted before its time in the trash had ended")),
+            None => Ok(()),
+        }
     }
 }
 

@@ -9,12 +9,12 @@ use uuid::Uuid;
 
 use super::PARTITION;
 use super::broker::{Broker, Leading, SEGMENT_RECORDS_MAX};
-use super::checks::{self, CommittedRecords, Verdict};
+use super::checks::{self, CommittedRecords, TrashedSegments, Verdict};
 use super::reads::Reads;
 use crate::model_store::{Record, Request, Store, nothing_is_left_over};
 use crate::{
     Config, Effect, Event, LeaderTime, Leadership, ManifestWitness, NeededSegments, RemoteLog, RemoteMode,
-    RequestKind, Rules,
+    RequestKind, Rules, TrashTerms,
 };
 
 const MS: u64 = 1_000_000;
@@ -60,6 +60,7 @@ pub(super) struct World {
     store: Store,
     pending: Vec<Pending>,
     committed: CommittedRecords,
+    trashed: TrashedSegments,
     next_value: u64,
     has_faults: bool,
     store_faults: StoreFaults,
@@ -89,6 +90,10 @@ impl World {
             history: TopicHistory::default(),
             has_witness: store_faults == StoreFaults::Witnessed,
             lost_before: WallMs(0),
+            trash: TrashTerms {
+                retention_ms: if seed % 12 < 6 { 0 } else { 3_600_000 },
+                ..TrashTerms::default()
+            },
         };
         let mut world = World {
             brokers: (0..3)
@@ -104,6 +109,7 @@ impl World {
             store: Store::default(),
             pending: Vec::new(),
             committed: CommittedRecords::default(),
+            trashed: TrashedSegments::default(),
             next_value: 0,
             has_faults: true,
             store_faults,
@@ -146,6 +152,10 @@ impl World {
         }
         if self.rng.chance(30) {
             self.follow_log_start();
+        }
+        let (leading, now) = (self.brokers[self.leader].leading.as_ref(), self.wall());
+        if let Some(leading) = leading.filter(|_| self.store_faults == StoreFaults::None) {
+            self.trashed.check(&self.store, &leading.remote, now)?;
         }
         match self.rng.chance(20) {
             true => self.check(),
@@ -266,6 +276,7 @@ impl World {
             hold: strom_types::ExpiryHold::None,
             now: self.now,
             wall,
+            timestamp: wall,
             led_at: leading.led_at,
             metadata: MetadataOffset(1),
             witness: self.witness,

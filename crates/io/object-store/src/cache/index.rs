@@ -108,6 +108,12 @@ impl PieceIndex {
         Some((file, deleted))
     }
 
+    /// Forgets the pieces of these objects, and returns their files.
+    pub(super) fn remove_objects(&mut self, is_removed: impl Fn(&str) -> bool) -> Vec<FileNumber> {
+        let ids: Vec<PieceId> = self.pieces.keys().filter(|id| is_removed(&id.object)).cloned().collect();
+        ids.iter().filter_map(|id| Some(self.remove(id)?.file)).collect()
+    }
+
     /// Forgets all pieces.
     pub(super) fn clear(&mut self) {
         self.pieces.clear();
@@ -186,6 +192,15 @@ mod tests {
         }
         assert!((0..3).all(|number| index.contains(&piece("slow", number))));
         assert!((993..1_000).all(|number| index.contains(&piece("fast", number))));
+    }
+
+    #[test]
+    fn a_purge_removes_only_the_pieces_of_its_objects() {
+        let mut index = PieceIndex::new(20);
+        let (file, _) = index.insert(piece("a", 0), 3, NO_READER).unwrap();
+        index.insert(piece("b", 0), 5, NO_READER);
+        assert_eq!(index.remove_objects(|name| name == "a"), [file]);
+        assert_eq!(index.bytes(), 5);
     }
 
     #[test]

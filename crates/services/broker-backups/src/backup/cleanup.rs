@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use strom_backup::{CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
 use strom_metadata::{Image, TopicImage};
-use strom_object_store::{Error as StoreError, ErrorKind, ObjectInfo, ObjectStore};
+use strom_object_store::{DeletionReason, Error as StoreError, ErrorKind, ObjectInfo, ObjectStore};
 use strom_remote_log::PartitionFolder;
 use strom_tasks::random_id;
 use strom_types::{ExpiryHold, MetadataOffset, TopicId, TopicIdPartition};
@@ -148,8 +148,9 @@ impl Backup {
         }
         let clock = self.inner.broker.context().expiry_clock();
         let (now, hold) = (clock.now(), clock.hold());
+        let retention = self.delayed_retention(store, &points, hold.held_time(now)).await?;
         let terms = ExpiryTerms {
-            retention: self.retention(),
+            retention,
             delay: limits.expiry_delay,
             now: hold.held_time(now),
             pinned: pinned_point(&(self.inner.images)(), &store.storage.cluster_id),
@@ -183,7 +184,7 @@ async fn delete_expired(
     let first_expired = first_readable(store, expired.clone()).await?;
     for group in expired.chunks(DELETIONS_MAX) {
         let names = group.iter().map(|id| store.folder().name((*id).into()));
-        match store.storage.requests().delete(names.collect()).await {
+        match store.storage.requests().delete(names.collect(), DeletionReason::BackupExpired).await {
             Err(error) if error.kind() == ErrorKind::Locked => {
                 let first_left = first_readable(store, group.to_vec()).await?;
                 let is_suitable = |point: &RestorePoint| expiry.oldest_candidates().any(|id| id == point.id);
@@ -228,7 +229,7 @@ async fn delete_unlocked(store: &ObjectStore, mut objects: Vec<ObjectInfo>) -> R
     let (mut deleted, mut locked_groups) = (0, 0);
     for group in objects.chunks(DELETIONS_MAX) {
         match store
-            .delete(group.iter().map(|object| object.name.clone()).collect())
+            .delete(group.iter().map(|object| object.name.clone()).collect(), DeletionReason::BackupExpired)
             .await
         {
             Ok(()) => deleted += group.len(),

@@ -11,7 +11,6 @@ use strom_backup::{
     RestorePointId,
 };
 use strom_backup_reader::outdated_in_cluster;
-use strom_config::Effective;
 use strom_metadata::Image;
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_proto::convert::topic_id_bytes;
@@ -140,15 +139,6 @@ impl Backup {
         let found = timeout(METADATA_MAX, images.wait_for(is_wanted)).await;
         let found = found.ok().and_then(Result::ok).and_then(|image| image.clone());
         found.ok_or(BackupError::MetadataBehind)
-    }
-
-    /// `strom.backup.retention.ms`.
-    pub(super) fn retention(&self) -> Duration {
-        let partitions = self.inner.broker.partitions();
-        let ms = partitions.with_layers(&(self.inner.images)(), |layers| {
-            Effective::broker(layers).int("strom.backup.retention.ms")
-        });
-        Duration::from_millis(u64::try_from(ms).unwrap_or(u64::MAX))
     }
 }
 

@@ -84,6 +84,7 @@ impl Restores {
             segments: segments.iter().map(|(_, segment)| *segment).collect(),
             retired: Vec::new(),
             is_backup_only: false,
+            trash: Box::default(),
             provenance: Default::default(),
         };
         let name = folder.name(manifest.id.into());
@@ -97,7 +98,7 @@ impl Restores {
     }
 
     /// The local log will lack these records, so no listing may hide the manifest from the first leader.
-    async fn record_manifest(&self, manifest: &Manifest) -> Result<(), RestoreError> {
+    pub(super) async fn record_manifest(&self, manifest: &Manifest) -> Result<(), RestoreError> {
         let (broker, key) = (&self.broker, manifest.partition);
         if broker.metadata().image().feature_level() < SAFE_MODE_LEVEL {
             return Ok(());
@@ -124,7 +125,7 @@ impl Restores {
 
 /// Two brokers may restore the partition, if one was cut off. Both manifests begin with the same segments, and the longer
 /// one counts. So there is no gap before the local log of either broker.
-fn manifest_id(leader_epoch: LeaderEpoch, segments: usize) -> ManifestId {
+pub(super) fn manifest_id(leader_epoch: LeaderEpoch, segments: usize) -> ManifestId {
     ManifestId {
         leader_epoch,
         sequence: u32::try_from(segments).unwrap_or(u32::MAX),

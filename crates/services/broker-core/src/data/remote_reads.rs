@@ -17,8 +17,10 @@ use bytes::Bytes;
 use futures::future::join_all;
 use strom_config::TieredStorageConfig;
 use strom_locks::Mutex;
+use strom_metadata::Image;
 use strom_object_store::{CacheConfig, CacheReader, DiskCache};
-use strom_remote_log::{PartitionFolder, RemoteSegment};
+use strom_proto::convert::topic_id;
+use strom_remote_log::{PartitionFolder, RemoteSegment, topic_folder};
 use strom_types::{ErrorCode, Mono, Offset, TopicIdPartition};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
@@ -85,6 +87,8 @@ struct SharedReads {
     images: Images,
     /// When the next failure may be logged.
     silent_until: Mutex<Mono>,
+    /// The index of the last purge of the trash that the cache has applied.
+    purged: tokio::sync::Mutex<u64>,
 }
 
 impl RemoteReads {
@@ -112,11 +116,32 @@ impl RemoteReads {
                 context,
                 images,
                 silent_until: Mutex::default(),
+                purged: tokio::sync::Mutex::default(),
             }
         });
         RemoteReads {
             shared: shared.map(Arc::new),
         }
+    }
+
+    /// Removes newly purged topics from the disk cache. Returns the ids of the purges for which that has failed.
+    pub async fn apply_purges(&self, image: &Image) -> Vec<u64> {
+        let Some(shared) = &self.shared else {
+            return Vec::new();
+        };
+        let mut purged = shared.purged.lock().await;
+        let (mut ids, mut folders, mut last) = (Vec::new(), Vec::new(), *purged);
+        for purge in image.trash_purges().filter(|purge| purge.index > *purged) {
+            let topic = topic_id(&purge.topic_id).ok().filter(|_| !purge.topic_id.is_empty());
+            folders.push(topic.map_or_else(String::new, |id| topic_folder(&shared.cluster_id, id)));
+            ids.push(purge.id);
+            last = last.max(purge.index);
+        }
+        if !ids.is_empty() && shared.cache.purge(&folders).await {
+            *purged = last;
+            ids.clear();
+        }
+        ids
     }
 
     /// For the consumers of one stream. They share the limits of one reader.

@@ -106,7 +106,7 @@ impl Partitions {
     }
 
     /// Resolves the topic's configuration.
-    pub(super) fn topic_config(&self, image: &Image, topic: TopicId) -> Arc<TopicConfig> {
+    pub fn topic_config(&self, image: &Image, topic: TopicId) -> Arc<TopicConfig> {
         let own = image.config_map(&ConfigResource::Topic(topic));
         // The mode is fixed in the topic's own config when the topic is created, since it decides which replicas may
         // lead after a crash.

@@ -10,7 +10,7 @@ use strom_object_store::{Access, Error, ErrorKind, ObjectStore};
 use strom_proto::v1;
 use strom_tasks::Clock;
 use strom_types::{LeaderEpoch, Mono, TopicIdPartition};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 use tracing::{info, warn};
 use uuid::Uuid;
@@ -21,6 +21,8 @@ use crate::throttle::Throttle;
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// A throttled upload checks at this interval for a new rate.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
+/// A segment that is being copied uses about 80 MiB of memory.
+const SEGMENT_READS_MAX: usize = 4;
 
 pub struct RemoteStorage {
     pub store: ObjectStore,
@@ -30,6 +32,8 @@ pub struct RemoteStorage {
     pub store_id: watch::Sender<Option<Uuid>>,
     /// A restore point or manifest in the store that this broker's metadata lacks.
     pub other_run: watch::Sender<Option<v1::FoundRestorePoint>>,
+    /// Limits the segments that are read as a whole, to verify or to copy them.
+    pub segment_reads: Semaphore,
     failure: Mutex<Failure>,
     /// Why leaders cannot use their objects yet.
     waiting_leaders: Mutex<BTreeMap<(TopicIdPartition, LeaderEpoch), String>>,
@@ -51,6 +55,7 @@ impl RemoteStorage {
             limits,
             store_id: watch::Sender::default(),
             other_run: watch::Sender::default(),
+            segment_reads: Semaphore::new(SEGMENT_READS_MAX),
             failure: Mutex::default(),
             waiting_leaders: Mutex::default(),
             uploads: Throttle::default(),

@@ -14,7 +14,7 @@ use strom_tasks::{Shutdown, random_id};
 use strom_types::{ProcessMutant, LeaderEpoch, Offset, WallMs};
 use tracing::{debug, warn};
 
-use super::{PartitionChange, RemoteLogs, local_log};
+use super::{PartitionChange, RemoteLogs, local_log, trash};
 
 /// The settings of the cluster that apply to all remote logs.
 #[derive(Clone, Copy)]
@@ -193,6 +193,7 @@ impl RemoteLogs {
             history: topic.history,
             has_witness: settings.has_witness,
             lost_before: settings.lost_before,
+            trash: trash::terms(&(self.inner.images)(), partition.key().topic_id, topic),
         }
     }
 }

@@ -69,6 +69,7 @@ impl RemoteLogs {
             leader_epoch,
         };
         let deadline = Instant::now() + CONFIRMATION_MAX;
+        let end = sender.verified_end(end).await?;
         let confirm = async {
             let permit = self.inner.requests.acquire().await;
             sender.confirm_manifest().await?;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use strom_broker_core::remote_log::manifests::{ManifestReader, NewestManifest};
 use strom_backup_reader::{BackupError, read_footer};
 use strom_broker_core::partition::Partition;
 use strom_metadata::PartitionState;
@@ -18,7 +19,6 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::manifests::{ManifestReader, NewestManifest};
 use super::requests::RequestError;
 use super::{RemoteLogs, local_log};
 

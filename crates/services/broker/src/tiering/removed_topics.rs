@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use strom_grpc_client::{CallError, RetrySafety};
+use strom_object_store::DeletionReason;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_remote_log::topic_folder;
 use strom_types::{TopicId, WallMs};
-use tokio::time::sleep;
+use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use super::RemoteLogs;
@@ -23,7 +24,7 @@ impl RemoteLogs {
         let delete = async {
             loop {
                 self.delete_topics_once(&mut empty).await;
-                sleep(interval).await;
+                let _ = timeout(interval, self.inner.trash_changed.notified()).await;
             }
         };
         tokio::select! {
@@ -67,6 +68,7 @@ impl RemoteLogs {
         let expired = needs
             .expired_topics()
             .iter()
+            .filter(|id| !image.trash_needs_objects(**id))
             .filter_map(|id| image.removed_topic(*id));
         let removed = image.topics_to_purge(broker.id(), now).chain(expired);
         let unneeded = removed.filter(|topic| !needs.include_removed(topic.id, usage));
@@ -80,12 +82,13 @@ impl RemoteLogs {
         let mut deleted = 0;
         while let Some(page) = objects.next_page().await? {
             // After a recovery of the controllers, the topic can exist again.
-            if (self.inner.images)().removed_topic(id).is_none() {
+            let image = (self.inner.images)();
+            if image.removed_topic(id).is_none() || image.trash_needs_objects(id) {
                 break;
             }
             deleted += page.len();
             let names = page.into_iter().map(|object| object.name).collect();
-            storage.store.delete(names).await?;
+            storage.store.delete(names, DeletionReason::TopicDeleted).await?;
         }
         storage.succeeded();
         Ok(deleted)

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use strom_broker_core::remote_log::manifests::{ManifestError, NewestManifest};
 use strom_broker_core::partition::Partition;
 use strom_log::{LogError, ReadError};
-use strom_object_store::{Error as StoreError, ObjectStore};
+use strom_object_store::{DeletionReason, Error as StoreError, ObjectStore};
 use strom_remote_log::{
     Effect, Event, FormatError, IndexError, ListedObject, Manifest, ObjectId, PartitionFolder, RequestKind,
 };
@@ -14,7 +15,6 @@ use thiserror::Error;
 use tracing::{debug, warn};
 
 use super::RemoteLogs;
-use super::manifests::{ManifestError, NewestManifest};
 
 #[derive(Debug, Error)]
 pub(super) enum RequestError {
@@ -51,6 +51,7 @@ impl From<ManifestError> for RequestError {
 }
 
 /// Sends one request for a partition and reports the answer to its remote log.
+#[derive(Clone)]
 pub(super) struct RequestSender {
     pub(super) logs: RemoteLogs,
     pub(super) partition: Arc<Partition>,
@@ -175,7 +176,7 @@ impl RequestSender {
             .count(|traffic| traffic.remote_delete_requests.add(segments));
         let folder = self.folder();
         let names = objects.iter().map(|id| folder.name(*id)).collect();
-        let deleted = self.store().delete(names).await;
+        let deleted = self.store().delete(names, DeletionReason::LeftRemoteLog).await;
         if deleted.is_err() {
             self.partition
                 .count(|traffic| traffic.remote_delete_errors.add(segments));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use strom_broker_core::remote_log::manifests::{ManifestReader, NewestManifest};
 use strom_grpc_client::{CallError, RetrySafety};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
@@ -12,7 +13,6 @@ use tokio::time::sleep;
 use tracing::debug;
 
 use super::RemoteLogs;
-use super::manifests::{ManifestReader, NewestManifest};
 use super::requests::RequestError;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,14 +1,14 @@
 //! Local copies of tiered records stay while the object store lacks their segments.
 
-use strom_object_store::ObjectStore;
+use strom_object_store::{DeletionReason, ObjectStore};
 use strom_remote_log::PartitionFolder;
 
 use super::cluster::{CLUSTER, eventually, key, read_all};
 use super::tiered_storage::{delete_confirmed_copies, elect, remote_records, start, uploaded, write};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_or_truncated_segment_is_uploaded_again_before_its_local_copy_is_deleted() {
-    for is_truncated in [false, true] {
+async fn a_missing_or_damaged_segment_is_uploaded_again_before_its_local_copy_is_deleted() {
+    for fault in ["missing", "truncated", "zeros"] {
         let store = ObjectStore::in_memory();
         let configs = [("local.retention.ms", "-1"), ("local.retention.bytes", "1048576")];
         let cluster = start(&store, &configs);
@@ -26,9 +26,13 @@ async fn a_missing_or_truncated_segment_is_uploaded_again_before_its_local_copy_
         assert_eq!(leader.expired_copies_end(now).unwrap(), Some(lost.end_offset));
 
         let name = PartitionFolder::new(CLUSTER, key(0)).name(lost.id.into());
-        store.delete(vec![name.clone()]).await.unwrap();
-        if is_truncated {
-            store.put(&name, "x".into()).await.unwrap();
+        let mut content = store.get(&name, u64::MAX).await.unwrap().to_vec();
+        content[4_096..8_192].fill(0);
+        store.delete(vec![name.clone()], DeletionReason::Requested).await.unwrap();
+        match fault {
+            "truncated" => store.put(&name, "x".into()).await.unwrap(),
+            "zeros" => store.put(&name, content.into()).await.unwrap(),
+            _ => {}
         }
         logs.confirm_copies(vec![leader.clone()], now).await;
         delete_confirmed_copies(&cluster, 1);
@@ -52,7 +56,7 @@ async fn a_new_replica_copies_the_records_of_a_missing_segment() {
     uploaded(&leader, 30).await;
     let lost = leader.remote().led(|log| log.segments()[1].id).unwrap();
     let name = PartitionFolder::new(CLUSTER, key(0)).name(lost.into());
-    store.delete(vec![name]).await.unwrap();
+    store.delete(vec![name], DeletionReason::Requested).await.unwrap();
 
     cluster.kill(3, None);
     cluster.restart_empty(3);
@@ -95,7 +99,7 @@ async fn followers_keep_the_records_that_their_leader_has_skipped_until_it_finds
         if is_lost {
             let lost = leader.remote().led(|log| log.segments()[1].id).unwrap();
             let name = PartitionFolder::new(CLUSTER, key(0)).name(lost.into());
-            store.delete(vec![name]).await.unwrap();
+            store.delete(vec![name], DeletionReason::Requested).await.unwrap();
         }
         let logs = node.remote_logs.clone().unwrap();
         logs.confirm_copies(vec![leader.clone()], node.context.expiry_clock().now())

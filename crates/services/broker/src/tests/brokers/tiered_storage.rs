@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use strom_broker_core::partition::Partition;
 use strom_log::LogDirs;
 use strom_metadata::{SAFE_MODE_LEVEL, TIERED_STORAGE_LEVEL};
-use strom_object_store::{Error, Fault, ObjectStore, RequestKind};
+use strom_object_store::{DeletionReason, Error, Fault, ObjectStore, RequestKind};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1::{self, metadata_record::Record};
 use strom_remote_log::{ManifestId, PartitionFolder, topic_folder};
@@ -20,12 +20,13 @@ use crate::tasks::check_retention;
 /// A record is 100 kB, so a segment has ten.
 const RECORD_BYTES: usize = 100_000;
 /// The writer's records are years old, so they must not expire by default.
-const TIERED: [(&str, &str); 5] = [
+const TIERED: [(&str, &str); 6] = [
     ("remote.storage.enable", "true"),
     ("segment.bytes", "1048576"),
     ("retention.ms", "-1"),
     ("local.retention.ms", "1000"),
     ("file.delete.delay.ms", "0"),
+    ("strom.trash.retention.ms", "0"),
 ];
 
 /// Switches an object store off and on.
@@ -283,7 +284,7 @@ async fn a_leader_uploads_again_what_the_object_store_has_lost() {
     let leader = cluster.partition(1, 0);
     uploaded(&leader, leader.log().tiered().active_segment_base()).await;
     let all = objects(&store, PartitionFolder::new(CLUSTER, key(0)).as_str()).await;
-    store.delete(all).await.unwrap();
+    store.delete(all, DeletionReason::Requested).await.unwrap();
 
     write(&cluster, 1, 20).await;
     let complete = leader.log().tiered().active_segment_base();
@@ -308,7 +309,7 @@ async fn local_copies_stay_if_the_object_store_has_lost_the_manifest() {
     assert_eq!(logs.confirm_copies(vec![leader.clone()], now).await.len(), 1);
 
     let all = objects(&store, PartitionFolder::new(CLUSTER, key(0)).as_str()).await;
-    store.delete(all).await.unwrap();
+    store.delete(all, DeletionReason::Requested).await.unwrap();
     assert!(logs.confirm_copies(vec![leader.clone()], now).await.is_empty());
 }
 

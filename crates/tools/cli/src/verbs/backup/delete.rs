@@ -174,7 +174,7 @@ async fn delete(backup: &Backup, folder: &str, kept: Option<&str>) -> Result<(),
     while let Some(page) = listing.next_page().await? {
         let names = page.into_iter().map(|object| object.name);
         let names = names.filter(|name| !kept.as_ref().is_some_and(|kept| name.starts_with(kept)));
-        backup.store().delete(names.collect()).await?;
+        backup.delete_objects(names.collect()).await?;
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ const TAIL_BYTES: [u64; 3] = [512 << 10, 8 << 20, FOOTER_BYTES_MAX];
 const LAST_BATCHES_BYTES_MAX: u64 = 128 << 20;
 
 #[derive(Debug, Error)]
-pub(super) enum ManifestError {
+pub enum ManifestError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// It is not damaged, so it must not be rebuilt.
@@ -28,7 +28,7 @@ pub(super) enum ManifestError {
     NewerFormat { name: String, error: FormatError },
 }
 
-pub(super) enum NewestManifest {
+pub enum NewestManifest {
     /// `None` if there is no manifest.
     Read(Option<Manifest>),
     /// It is damaged or missing.
@@ -36,16 +36,32 @@ pub(super) enum NewestManifest {
 }
 
 /// The manifests of one partition.
-pub(super) struct ManifestReader {
-    pub(super) store: ObjectStore,
-    pub(super) folder: PartitionFolder,
-    pub(super) partition: TopicIdPartition,
+pub struct ManifestReader {
+    pub store: ObjectStore,
+    pub folder: PartitionFolder,
+    pub partition: TopicIdPartition,
 }
 
 impl ManifestReader {
+    pub fn new(store: ObjectStore, cluster_id: &str, partition: TopicIdPartition) -> Self {
+        ManifestReader {
+            store,
+            folder: PartitionFolder::new(cluster_id, partition),
+            partition,
+        }
+    }
+
+    /// The newest manifest, for a caller that does not rebuild it. The error is for operators.
+    pub async fn intact(&self, witness: Option<ManifestId>) -> Result<Option<Manifest>, String> {
+        match self.newest(witness).await.map_err(|error| error.to_string())? {
+            NewestManifest::Read(manifest) => Ok(manifest),
+            NewestManifest::Unreadable(id) => Err(format!("{} is damaged or missing", self.folder.name(id.into()))),
+        }
+    }
+
     /// The manifest of the witness is read even if the listing lacks it. It also replaces a later one that is unreadable,
     /// because nothing depends on that.
-    pub(super) async fn newest(&self, witness: Option<ManifestId>) -> Result<NewestManifest, ManifestError> {
+    pub async fn newest(&self, witness: Option<ManifestId>) -> Result<NewestManifest, ManifestError> {
         let listed = self.listed_manifests().await?.pop_last();
         let mut newest = NewestManifest::Read(None);
         for id in [listed.filter(|_| listed > witness), witness]
@@ -60,7 +76,7 @@ impl ManifestReader {
         Ok(newest)
     }
 
-    pub(super) async fn remains(&self, unreadable: ManifestId) -> Result<ManifestRemains, ManifestError> {
+    pub async fn remains(&self, unreadable: ManifestId) -> Result<ManifestRemains, ManifestError> {
         let mut remains = ManifestRemains {
             partition: self.partition,
             unreadable,
@@ -99,7 +115,7 @@ impl ManifestReader {
     }
 
     /// Whether the store has this manifest, or a later one that has replaced it.
-    pub(super) async fn has_reached(&self, id: ManifestId) -> Result<bool, StoreError> {
+    pub async fn has_reached(&self, id: ManifestId) -> Result<bool, StoreError> {
         match self.store.size(&self.folder.name(id.into())).await {
             Err(StoreError::NotFound { .. }) => Ok(self.listed_manifests().await?.pop_last() >= Some(id)),
             size => size.map(|_| true),
@@ -137,7 +153,7 @@ impl ManifestReader {
     }
 
     /// `None` if the object is damaged or missing.
-    async fn segment(
+    pub async fn segment(
         &self,
         id: SegmentId,
         object: &ObjectInfo,
@@ -177,7 +193,7 @@ impl ManifestReader {
 }
 
 /// Whether the store has answered that this object is not as it should be.
-fn is_unreadable(error: &StoreError) -> bool {
+pub fn is_unreadable(error: &StoreError) -> bool {
     matches!(
         error.kind(),
         ErrorKind::NotFound | ErrorKind::Damaged | ErrorKind::TooLarge
