@@ -61,7 +61,10 @@ pub struct PartitionTrash {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RecordLocation {
-    Entry { dir: usize, id: EntryId },
+    Entry {
+        dir: usize,
+        id: EntryId,
+    },
     LiveLog,
     /// After the last stable offset of the live log. The replica may still get the records.
     Unstable,
@@ -87,16 +90,30 @@ impl PartitionTrash {
         let mut copies = Vec::new();
         copies.extend(self.continued_copy(&history, Reason::StartAdvanced));
         copies.extend(self.continued_copy(&history, Reason::Compacted));
-        let single = self.entries.iter().filter(|held| !continues_in_log(held.entry.reason));
+        let single = self
+            .entries
+            .iter()
+            .filter(|held| !continues_in_log(held.entry.reason));
         copies.extend(single.filter_map(|held| self.single_copy(held)));
         if !copies.iter().any(|copy| copy.reason() == Reason::TopicDeleted) {
-            copies.extend(self.bucket_range(Reason::TopicDeleted).map(|range| v1::TrashCopy {
-                // The last records were only on the disks.
-                has_gaps: true,
-                ..bucket_copy(range)
-            }));
+            copies.extend(
+                self.bucket_range(Reason::TopicDeleted)
+                    .map(|range| v1::TrashCopy {
+                        // The last records were only on the disks.
+                        has_gaps: true,
+                        ..bucket_copy(range)
+                    }),
+            );
         }
-        let diverged = self.bucket.iter().filter(|range| range.reason == Reason::Truncated);
+        let diverged = self
+            .bucket
+            .iter()
+            .filter(|range| range.reason == Reason::Truncated);
+        copies.extend(diverged.map(bucket_copy));
+        let diverged = self
+            .bucket
+            .iter()
+            .filter(|range| range.reason == Reason::Truncated);
         copies.extend(diverged.map(bucket_copy));
         for copy in &mut copies {
             copy.topic_id = topic_id_bytes(partition.topic_id);
@@ -112,24 +129,29 @@ impl PartitionTrash {
     pub fn locate(&self, reason: Reason, source: &v1::TrashSource, offset: Offset) -> LocatedRange {
         let history = match continues_in_log(reason) {
             true => LogHistory::of(&self.entries, self.live.as_ref()),
-            false => LogHistory::of_entry(self.source_entry(reason, source)),
+            false => LogHistory::of_entry(self.source_entry(source)),
         };
         history.locate(offset..source.end_offset)
     }
 
     /// Whether uncompacted records have left the trash since the source was chosen. Their offsets can still be read.
     pub fn has_lost_originals(&self, reason: Reason, source: &v1::TrashSource) -> bool {
-        reason == Reason::Compacted && source.entry_id != 0 && self.source_entry(reason, source).is_none()
+        reason == Reason::Compacted
+            && source.entry_id != 0
+            && source.entry_id != 0
+            && self.source_entry(source).is_none()
     }
 
-    fn source_entry(&self, reason: Reason, source: &v1::TrashSource) -> Option<&DirectoryEntry> {
-        // Stray logs of a topic that no longer exists count as the deleted topic.
-        let fits = |own: Reason| own == reason || (own, reason) == (Reason::Stray, Reason::TopicDeleted);
-        self.entries.iter().find(|held| held.entry.id.0 == source.entry_id && fits(held.entry.reason))
+    fn source_entry(&self, source: &v1::TrashSource) -> Option<&DirectoryEntry> {
+        self.entries
+            .iter()
+            .find(|held| held.entry.id == EntryId(source.entry_id))
     }
 
     fn bucket_range(&self, reason: Reason) -> Option<&BucketRange> {
-        self.bucket.iter().find(|range| range.reason == reason && !range.offsets.is_empty())
+        self.bucket
+            .iter()
+            .find(|range| range.reason == reason && !range.offsets.is_empty())
     }
 
     fn single_copy(&self, held: &DirectoryEntry) -> Option<v1::TrashCopy> {
@@ -145,7 +167,8 @@ impl PartitionTrash {
             }
             Some(_) => {}
             None => {
-                copy.has_gaps = self.is_bucket_unknown && self.tiered_start.is_some() && entry.offsets.start > 0;
+                copy.has_gaps =
+                    self.is_bucket_unknown && self.tiered_start.is_some() && entry.offsets.start > 0;
             }
         }
         Some(copy)
@@ -153,7 +176,9 @@ impl PartitionTrash {
 
     fn continued_copy(&self, history: &LogHistory<'_>, reason: Reason) -> Option<v1::TrashCopy> {
         let range = self.bucket_range(reason);
-        let mut copy = self.deleted_on_disks(history, reason).or_else(|| range.map(bucket_copy))?;
+        let mut copy = self
+            .deleted_on_disks(history, reason)
+            .or_else(|| range.map(bucket_copy))?;
         if let Some(range) = range.filter(|range| history.lacks(range.offsets.clone())) {
             begin_in_bucket(&mut copy, range);
             copy.bytes = copy.bytes.max(range.bytes);
@@ -170,7 +195,10 @@ impl PartitionTrash {
     /// Sums up the history's entries with this reason.
     fn deleted_on_disks(&self, history: &LogHistory<'_>, reason: Reason) -> Option<v1::TrashCopy> {
         let start = history.start()?;
-        let kept = self.tiered_start.filter(|_| reason == Reason::StartAdvanced).unwrap_or(Offset::MAX);
+        let kept = self
+            .tiered_start
+            .filter(|_| reason == Reason::StartAdvanced)
+            .unwrap_or(Offset::MAX);
         let entries = history.entries(reason).map(|(held, end)| (held, end.min(kept)));
         let mut deleted = entries.filter(|(held, end)| held.entry.offsets.start.max(start) < *end);
         let (first, end) = deleted.next()?;

@@ -21,14 +21,19 @@ pub(super) struct LogHistory<'a> {
 impl<'a> LogHistory<'a> {
     pub(super) fn of_entry(held: Option<&'a DirectoryEntry>) -> Self {
         LogHistory {
-            entries: held.map(|held| (held, held.entry.offsets.end)).into_iter().collect(),
+            entries: held
+                .map(|held| (held, held.entry.offsets.end))
+                .into_iter()
+                .collect(),
             live: None,
         }
     }
 
     pub(super) fn of(entries: &'a [DirectoryEntry], live: Option<&'a LiveLog>) -> Self {
         let ordered = oldest_first(entries);
-        let last_epoch = live.map(live_epoch).or(ordered.last().map(|held| held.entry.last_epoch));
+        let last_epoch = live
+            .map(live_epoch)
+            .or(ordered.last().map(|held| held.entry.last_epoch));
         // The lowest log start after the current entry, and the offset from which records were replaced since then.
         let mut later_start = live.map_or(Offset::MAX, |log| log.offsets.start);
         let mut replaced = Offset::MAX;
@@ -41,7 +46,11 @@ impl<'a> LogHistory<'a> {
             if has_other_epoch && log_start_after(entry).is_some_and(|start| later_start < start) {
                 replaced = replaced.min(later_start);
             }
-            let end = entry.offsets.end.min(replaced).min(newer_epoch_start(live, entry));
+            let end = entry
+                .offsets
+                .end
+                .min(replaced)
+                .min(newer_epoch_start(live, entry));
             let counts = match entry.reason {
                 Reason::StartAdvanced => true,
                 Reason::Compacted => !was_absent || live.is_some_and(|log| is_confirmed(log, entry, end)),
@@ -51,7 +60,7 @@ impl<'a> LogHistory<'a> {
                 }
                 _ => {
                     was_absent |= has_other_epoch;
-                    age == 0 && live.is_none()
+                    age == 0 && live.is_none() && entry.reason != Reason::Damaged
                 }
             };
             if counts && (entry.offsets.start < end || entry.reason == Reason::TopicDeleted) {
@@ -62,36 +71,53 @@ impl<'a> LogHistory<'a> {
             }
         }
         counted.reverse();
-        LogHistory { entries: counted, live }
+        LogHistory {
+            entries: counted,
+            live,
+        }
     }
 
     pub(super) fn entries(&self, reason: Reason) -> impl Iterator<Item = (&'a DirectoryEntry, Offset)> {
-        self.entries.iter().copied().filter(move |(held, _)| held.entry.reason == reason)
+        self.entries
+            .iter()
+            .copied()
+            .filter(move |(held, _)| held.entry.reason == reason)
     }
 
     /// Uncompacted segments may begin with records whose deletion has left the trash, so they come last.
     pub(super) fn start(&self) -> Option<Offset> {
         let entries = || self.entries.iter().map(|(held, _)| &held.entry);
         let logs = entries().filter(|entry| entry.reason != Reason::Compacted);
-        let starts = logs.map(|entry| entry.offsets.start).chain(self.live.map(|log| log.offsets.start));
-        starts.min().or_else(|| entries().map(|entry| entry.offsets.start).min())
+        let starts = logs
+            .map(|entry| entry.offsets.start)
+            .chain(self.live.map(|log| log.offsets.start));
+        starts
+            .min()
+            .or_else(|| entries().map(|entry| entry.offsets.start).min())
     }
 
     /// The end of the live log or the deleted topic. 0 if the broker has neither.
     pub(super) fn stable_end(&self) -> Offset {
         let deleted = self.entries(Reason::TopicDeleted).map(|(_, end)| end);
-        deleted.chain(self.live.map(|log| log.offsets.end)).max().unwrap_or(0)
+        deleted
+            .chain(self.live.map(|log| log.offsets.end))
+            .max()
+            .unwrap_or(0)
     }
 
     pub(super) fn last_epoch(&self) -> LeaderEpoch {
         let epochs = self.entries.iter().map(|(held, _)| held.entry.last_epoch);
-        epochs.chain(self.live.map(live_epoch)).max().unwrap_or(LeaderEpoch::NONE)
+        epochs
+            .chain(self.live.map(live_epoch))
+            .max()
+            .unwrap_or(LeaderEpoch::NONE)
     }
 
     /// An upper limit.
     pub(super) fn bytes_from(&self, offset: Offset) -> u64 {
         let read = self.entries.iter().filter(|(_, end)| *end > offset);
-        read.map(|(held, _)| held.entry.bytes).fold(self.live.map_or(0, |log| log.bytes), u64::saturating_add)
+        read.map(|(held, _)| held.entry.bytes)
+            .fold(self.live.map_or(0, |log| log.bytes), u64::saturating_add)
     }
 
     pub(super) fn lacks(&self, offsets: Range<Offset>) -> bool {
@@ -125,7 +151,10 @@ impl<'a> LogHistory<'a> {
             let (dir, id) = (held.dir, held.entry.id);
             (RecordLocation::Entry { dir, id }, held.entry.offsets.start..*end)
         });
-        entries.chain(self.live.map(|log| (RecordLocation::LiveLog, log.offsets.clone())))
+        entries.chain(
+            self.live
+                .map(|log| (RecordLocation::LiveLog, log.offsets.clone())),
+        )
     }
 }
 
@@ -150,7 +179,8 @@ fn oldest_first(entries: &[DirectoryEntry]) -> Vec<&DirectoryEntry> {
 fn log_start_after(entry: &TrashEntry) -> Option<Offset> {
     match entry.reason {
         Reason::StartAdvanced => Some(entry.offsets.end),
-        Reason::Compacted | Reason::Truncated => None,
+        // A damaged entry may be only the tail of a log.
+        Reason::Compacted | Reason::Truncated | Reason::Damaged => None,
         _ => Some(entry.original_start),
     }
 }
@@ -166,6 +196,9 @@ fn newer_epoch_start(live: Option<&LiveLog>, entry: &TrashEntry) -> Offset {
 
 /// Whether the live log shows that no newer leader has written below `end`.
 fn is_confirmed(log: &LiveLog, entry: &TrashEntry, end: Offset) -> bool {
-    let has_older_epoch = log.epochs.first().is_some_and(|(epoch, _)| *epoch <= entry.last_epoch);
+    let has_older_epoch = log
+        .epochs
+        .first()
+        .is_some_and(|(epoch, _)| *epoch <= entry.last_epoch);
     has_older_epoch && end <= log.offsets.end
 }

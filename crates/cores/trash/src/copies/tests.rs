@@ -24,13 +24,19 @@ fn held(id: u64, reason: Reason, offsets: Range<Offset>) -> DirectoryEntry {
         retention_ms: 1,
         follows_config_change: false,
     };
-    DirectoryEntry { dir: 0, entry, remaining_ms: 1 }
+    DirectoryEntry {
+        dir: 0,
+        entry,
+        remaining_ms: 1,
+    }
 }
 
 fn trash(entries: &[(Reason, Range<Offset>)], live: Option<Range<Offset>>) -> PartitionTrash {
     let entries = entries.iter().zip(1..);
     PartitionTrash {
-        entries: entries.map(|((reason, offsets), id)| held(id, *reason, offsets.clone())).collect(),
+        entries: entries
+            .map(|((reason, offsets), id)| held(id, *reason, offsets.clone()))
+            .collect(),
         live: live.map(|offsets| LiveLog {
             epochs: vec![(LeaderEpoch(0), offsets.start)],
             offsets,
@@ -48,7 +54,12 @@ fn copies(trash: &PartitionTrash) -> Vec<v1::TrashCopy> {
 fn extents(trash: &PartitionTrash) -> Vec<(Offset, Offset, Offset, bool)> {
     let extent = |copy: v1::TrashCopy| {
         let source = copy.source.unwrap();
-        (source.start_offset, copy.deleted_end_offset, source.end_offset, copy.has_gaps)
+        (
+            source.start_offset,
+            copy.deleted_end_offset,
+            source.end_offset,
+            copy.has_gaps,
+        )
     };
     copies(trash).into_iter().map(extent).collect()
 }
@@ -57,7 +68,10 @@ fn extents(trash: &PartitionTrash) -> Vec<(Offset, Offset, Offset, bool)> {
 fn strays_and_unchanged_logs_can_be_sources() {
     let stray = trash(&[(Reason::Stray, 0..10)], None);
     let source = copies(&stray)[0].source.unwrap();
-    assert_ne!(stray.locate(Reason::TopicDeleted, &source, 0).location, RecordLocation::Missing);
+    assert_ne!(
+        stray.locate(Reason::TopicDeleted, &source, 0).location,
+        RecordLocation::Missing
+    );
     assert!(!stray.has_lost_originals(Reason::Compacted, &v1::TrashSource::default()));
 }
 
@@ -81,7 +95,10 @@ fn a_restore_prefers_originals_and_follows_records_into_the_trash() {
         let located = [0, 10, 20].map(|offset| trash.locate(Reason::Compacted, &source, offset));
         located.map(|range| (range.location, range.end))
     };
-    let entry = |id| RecordLocation::Entry { dir: 0, id: EntryId(id) };
+    let entry = |id| RecordLocation::Entry {
+        dir: 0,
+        id: EntryId(id),
+    };
     let live = RecordLocation::LiveLog;
     assert_eq!(locate(&trash), [(live, 10), (entry(1), 20), (live, 30)]);
     trash.live = None;
@@ -90,6 +107,11 @@ fn a_restore_prefers_originals_and_follows_records_into_the_trash() {
     assert!(!trash.has_lost_originals(Reason::Compacted, &source));
     trash.entries.remove(0);
     assert!(trash.has_lost_originals(Reason::Compacted, &source));
+    let unchanged = v1::TrashSource {
+        entry_id: 0,
+        ..source
+    };
+    assert!(!trash.has_lost_originals(Reason::Compacted, &unchanged));
 }
 
 #[test]
@@ -138,7 +160,10 @@ struct ReplicaModel {
 
 impl ReplicaModel {
     fn pick(&mut self, low: Offset, high: Offset) -> Offset {
-        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        self.random = self
+            .random
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
         low + (self.random >> 33) as Offset % (high - low + 1)
     }
 
@@ -150,7 +175,11 @@ impl ReplicaModel {
         if offsets.is_empty() && reason != Reason::TopicDeleted {
             return;
         }
-        let mut new = held((self.dir * 1_000 + self.contents.len() + 1) as u64, reason, offsets);
+        let mut new = held(
+            (self.dir * 1_000 + self.contents.len() + 1) as u64,
+            reason,
+            offsets,
+        );
         (new.dir, new.entry.log_end) = (self.dir, self.end());
         new.entry.last_epoch = LeaderEpoch(self.epoch);
         self.contents.insert(new.entry.id, self.records.clone());
@@ -201,10 +230,17 @@ impl ReplicaModel {
 
     fn live(&self) -> LiveLog {
         let offsets = self.start..self.end();
-        let epoch_at = |offset: Offset| LeaderEpoch(*self.records.get(offset as usize).unwrap_or(&self.epoch));
-        let mut epochs: Vec<_> = (offsets.start..=offsets.end).map(|at| (epoch_at(at), at)).collect();
+        let epoch_at =
+            |offset: Offset| LeaderEpoch(*self.records.get(offset as usize).unwrap_or(&self.epoch));
+        let mut epochs: Vec<_> = (offsets.start..=offsets.end)
+            .map(|at| (epoch_at(at), at))
+            .collect();
         epochs.dedup_by_key(|(epoch, _)| *epoch);
-        LiveLog { offsets, epochs, bytes: 1 }
+        LiveLog {
+            offsets,
+            epochs,
+            bytes: 1,
+        }
     }
 
     fn check(&self, live: Option<LiveLog>, seed: u64) {
@@ -214,7 +250,10 @@ impl ReplicaModel {
             ..Default::default()
         };
         let mut restorable_start = self.start;
-        for copy in copies(&trash).iter().filter(|copy| continues_in_log(copy.reason())) {
+        for copy in copies(&trash)
+            .iter()
+            .filter(|copy| continues_in_log(copy.reason()))
+        {
             let source = copy.source.as_ref().unwrap();
             assert_eq!(source.end_offset, self.end(), "seed {seed}");
             assert!(self.has_evicted || !copy.has_gaps, "seed {seed}");
@@ -225,7 +264,11 @@ impl ReplicaModel {
                 let read = next as usize..range.end as usize;
                 match range.location {
                     RecordLocation::Entry { id, .. } => {
-                        assert_eq!(self.contents[&id][read.clone()], self.records[read], "seed {seed}");
+                        assert_eq!(
+                            self.contents[&id][read.clone()],
+                            self.records[read],
+                            "seed {seed}"
+                        );
                     }
                     RecordLocation::LiveLog => assert!(next >= self.start, "seed {seed}"),
                     _ => assert!(copy.has_gaps, "seed {seed}"),
@@ -240,7 +283,10 @@ impl ReplicaModel {
 #[test]
 fn copies_have_only_records_of_the_current_history() {
     for seed in 0..500 {
-        let mut model = ReplicaModel { random: seed, ..Default::default() };
+        let mut model = ReplicaModel {
+            random: seed,
+            ..Default::default()
+        };
         for _ in 0..30 {
             model.step();
             model.check(Some(model.live()), seed);

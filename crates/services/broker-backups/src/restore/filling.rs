@@ -169,7 +169,11 @@ impl LogFilling {
     }
 
     /// The records after the gap begin at `next_offset`.
-    pub(super) async fn abort_transactions_before(&self, gap: Offset, next_offset: Offset) -> Result<(), RestoreError> {
+    pub(super) async fn abort_transactions_before(
+        &self,
+        gap: Offset,
+        next_offset: Offset,
+    ) -> Result<(), RestoreError> {
         let mut open = open_transactions(self.log.clone()).await?;
         open.retain(|producer| producer.txn_start_offset < gap);
         for producer in open {

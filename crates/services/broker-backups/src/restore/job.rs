@@ -178,16 +178,28 @@ impl RestoreJob {
         let _ = spawn_blocking(move || partitions.prepare_restoring_logs(&image, &keys)).await;
     }
 
-    async fn fill_all_from_trash(&self, partitions: VecDeque<PendingPartition>, filled: &UnboundedSender<Arc<Log>>) {
+    async fn fill_all_from_trash(
+        &self,
+        partitions: VecDeque<PendingPartition>,
+        filled: &UnboundedSender<Arc<Log>>,
+    ) {
         let keys = partitions.iter().map(|pending| pending.key).collect();
         self.prepare_logs(keys).await;
         let broker = &self.restores.broker;
-        let room = broker.dirs().online().map(|dir| room_bytes(broker, dir)).min();
+        let room = broker
+            .dirs()
+            .online()
+            .map(|dir| room_bytes(broker, dir, dir.trash().free_bytes()))
+            .min();
         let (queue, at_once) = (Mutex::new(partitions), partitions_at_once(room.unwrap_or(0)));
         join_all((0..at_once).map(|_| self.fill_trash_queue(&queue, filled))).await;
     }
 
-    async fn fill_trash_queue(&self, queue: &Mutex<VecDeque<PendingPartition>>, filled: &UnboundedSender<Arc<Log>>) {
+    async fn fill_trash_queue(
+        &self,
+        queue: &Mutex<VecDeque<PendingPartition>>,
+        filled: &UnboundedSender<Arc<Log>>,
+    ) {
         loop {
             let Some(pending) = queue.lock().pop_front() else {
                 return;
@@ -202,9 +214,15 @@ impl RestoreJob {
     /// Returns the log once it has all records. `None` if this broker no longer has to restore it.
     async fn fill_from_trash(&self, pending: &PendingPartition) -> Result<Option<Arc<Log>>, RestoreError> {
         let (restores, key) = (&self.restores, pending.key);
-        let (partitions, image) = (restores.broker.partitions().clone(), restores.broker.metadata().image());
-        let epoch = image.partition(key).map_or(LeaderEpoch(0), |state| state.leader_epoch);
-        let Some(restoring) = join(spawn_blocking(move || partitions.restoring_log(&image, key))).await? else {
+        let (partitions, image) = (
+            restores.broker.partitions().clone(),
+            restores.broker.metadata().image(),
+        );
+        let epoch = image
+            .partition(key)
+            .map_or(LeaderEpoch(0), |state| state.leader_epoch);
+        let Some(restoring) = join(spawn_blocking(move || partitions.restoring_log(&image, key))).await?
+        else {
             return Ok(None);
         };
         // A partition without a source stays empty.
@@ -220,14 +238,23 @@ impl RestoreJob {
         Ok(Some(restoring.log))
     }
 
-    fn filling(&self, pending: &PendingPartition, log: Arc<Log>, epoch: LeaderEpoch, log_start: Offset) -> LogFilling {
+    fn filling(
+        &self,
+        pending: &PendingPartition,
+        log: Arc<Log>,
+        epoch: LeaderEpoch,
+        log_start: Offset,
+    ) -> LogFilling {
         let (broker, key) = (&self.restores.broker, pending.key);
         LogFilling {
             log,
             epoch,
             clock: broker.clock().clone(),
             backpressure: self.backpressure(),
-            losses: LossReporter { broker: broker.clone(), key },
+            losses: LossReporter {
+                broker: broker.clone(),
+                key,
+            },
             skips_damage: self.restores.may_miss(key, &pending.restore),
             is_other_topic: pending.restore.topic != key.topic_id,
             log_start,

@@ -56,21 +56,28 @@ impl Restores {
             .restoring()
             .into_iter()
             .filter_map(|key| {
-                let state = image.partition(key)?;
-                let is_own = restoring_broker(image, state) == Some(self.broker.id());
+                let is_own = restoring_broker(image, key) == Some(self.broker.id());
                 let restore = image.topic_restore(key.topic_id).filter(|_| is_own)?.clone();
                 Some(PendingPartition { key, restore })
             });
         let own: Vec<PendingPartition> = own.collect();
         self.progress().set_partitions(own.len());
-        self.progress().set_from_trash(own.iter().filter(|pending| pending.restore.trash.is_some()).count());
+        self.progress().set_from_trash(
+            own.iter()
+                .filter(|pending| pending.restore.trash.is_some())
+                .count(),
+        );
         let mut attempts = attempts.lock();
         let mut groups: BTreeMap<_, Vec<PendingPartition>> = BTreeMap::new();
         attempts.end_pauses();
         for pending in own {
             if attempts.begin(pending.key) {
                 let origin = &pending.restore.origin;
-                let point = pending.restore.trash.is_none().then(|| (origin.cluster_id.clone(), origin.index));
+                let point = pending
+                    .restore
+                    .trash
+                    .is_none()
+                    .then(|| (origin.cluster_id.clone(), origin.index));
                 groups.entry(point).or_default().push(pending);
             }
         }

@@ -56,7 +56,9 @@ pub(super) enum RestoreError {
          strom.restore.allow.missing=true for a cluster, or restore a topic again with --allow-missing"
     )]
     UnknownOutcome(String),
-    #[error("{0}. To restore the other records, delete the new topic and restore it again with --allow-missing")]
+    #[error(
+        "{0}. To restore the other records, delete the new topic and restore it again with --allow-missing"
+    )]
     IncompleteTrash(String),
     #[error(
         "this broker's replica of the original topic has not reached offset {0}. If an unclean leader election has \

@@ -2,9 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
-use strom_log::LogError;
 use strom_proto::v1;
 use strom_tasks::join;
 use strom_trash::Reason;
@@ -12,7 +10,6 @@ use strom_trash::copies::continues_in_log;
 use strom_types::{Offset, TopicIdPartition};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
-use tracing::warn;
 
 use super::Restores;
 use super::filling::LogFilling;
@@ -20,11 +17,7 @@ use super::open_transactions::open_transactions;
 use super::sources::RestoreError;
 use super::trash_reader::{ReadPosition, TrashRead, TrashReader};
 use super::trash_sources::SourceDisks;
-use super::trash_space::room_bytes;
-
-const POLL: Duration = Duration::from_millis(50);
-/// Shorter waits are normal: records are on their way to the trash, or copied ones are not durable yet.
-const QUIET_POLLS: u32 = 40;
+use super::trash_space::{POLL, QUIET_POLLS, wait_for_room};
 
 pub(super) struct TrashFilling<'a> {
     restores: &'a Restores,
@@ -45,8 +38,16 @@ impl<'a> TrashFilling<'a> {
             key: original,
             reads_live_log: continues_in_log(reason),
         };
-        let reader = Arc::new(TrashReader { disks, reason, source });
-        TrashFilling { restores, filling, reader }
+        let reader = Arc::new(TrashReader {
+            disks,
+            reason,
+            source,
+        });
+        TrashFilling {
+            restores,
+            filling,
+            reader,
+        }
     }
 
     /// Continues where an earlier attempt has stopped, and returns once all records are durable.
@@ -57,8 +58,12 @@ impl<'a> TrashFilling<'a> {
             let problem = format!("only broker {} has the records in its trash", source.broker_id);
             return Err(RestoreError::Waiting(problem));
         }
-        if source.remote_end_offset > 0 && filling.log.log_end_offset() <= source.remote_end_offset {
-            Box::pin(self.restores.restore_objects(key, self.reader.disks.key, source, filling)).await?;
+        if filling.log.log_end_offset() < source.remote_end_offset {
+            Box::pin(
+                self.restores
+                    .restore_objects(key, self.reader.disks.key, source, filling),
+            )
+            .await?;
         }
         self.append_records().await?;
         filling.extend_to(source.end_offset).await?;
@@ -98,7 +103,7 @@ impl<'a> TrashFilling<'a> {
             }
             if let Some(records) = read.records {
                 let bytes = records.records.len() as u64;
-                self.wait_for_room(bytes).await?;
+                wait_for_room(self.restores, log, bytes, || self.release_copied()).await?;
                 self.filling.append_parts(&mut vec![records]).await?;
                 self.restores.progress().add_bytes(bytes);
             }
@@ -128,7 +133,10 @@ impl<'a> TrashFilling<'a> {
     /// The offsets may have held an abort marker, so the producer's next commit must not include its earlier records.
     async fn skip(&self, offsets: Range<Offset>, cause: &str) -> Result<(), RestoreError> {
         let (first, last) = (offsets.start, offsets.end - 1);
-        self.accept_loss(format!("the offsets {first} to {last} are missing, because {cause}")).await?;
+        self.accept_loss(format!(
+            "the offsets {first} to {last} are missing, because {cause}"
+        ))
+        .await?;
         self.abort_transactions(offsets.end).await
     }
 
@@ -139,33 +147,9 @@ impl<'a> TrashFilling<'a> {
         for producer in open_transactions(self.filling.log.clone()).await? {
             self.filling.losses.report_aborted(&producer).await?;
         }
-        self.filling.abort_transactions_before(Offset::MAX, next_offset).await
-    }
-
-    /// Waits instead of failing, so that no further partition begins and competes for the space.
-    async fn wait_for_room(&self, bytes: u64) -> Result<(), RestoreError> {
-        let (restores, log) = (self.restores, &self.filling.log);
-        let (name, mut polls) = (restores.name_of(log.id()), 0_u32);
-        loop {
-            self.release_copied();
-            let dir = restores.broker.dirs().by_path(log.data_dir());
-            let dir = dir.filter(|_| log.is_in_service()).ok_or(LogError::Deleted(log.id()))?;
-            if room_bytes(&restores.broker, dir) >= bytes {
-                restores.progress().solved(&name);
-                return Ok(());
-            }
-            polls = polls.saturating_add(1);
-            if polls == QUIET_POLLS {
-                let problem = format!(
-                    "{} has too little free space. The restore continues when you free some or enlarge the disk",
-                    dir.path().display()
-                );
-                warn!(partition = %name, %problem, "cannot restore a partition yet");
-                restores.progress().failed(&name, problem);
-            }
-            log.flush_soon();
-            sleep(POLL).await;
-        }
+        self.filling
+            .abort_transactions_before(Offset::MAX, next_offset)
+            .await
     }
 
     /// The last durable batch stays, because a resumed attempt compares it. Uncompacted originals stay to the end,

@@ -24,6 +24,7 @@ use super::Restores;
 use super::filling::LogFilling;
 use super::remote_segments::manifest_id;
 use super::sources::RestoreError;
+use super::trash_space::wait_for_room;
 
 /// Segments that are searched for a producer snapshot.
 const FOOTERS_MAX: usize = 50;
@@ -168,6 +169,8 @@ impl ObjectRestore<'_> {
                     });
                 }
             }
+            let bytes: usize = parts.iter().map(|part| part.records.len()).sum();
+            wait_for_room(self.restores, &self.filling.log, bytes as u64, || ()).await?;
             self.filling.append_parts(&mut parts).await?;
         }
         Ok(())

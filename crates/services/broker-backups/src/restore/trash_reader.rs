@@ -37,7 +37,11 @@ pub(super) struct ReadPosition {
 
 impl ReadPosition {
     pub(super) fn new(offset: Offset, epoch: Option<LeaderEpoch>) -> Self {
-        ReadPosition { offset, epoch, location: None }
+        ReadPosition {
+            offset,
+            epoch,
+            location: None,
+        }
     }
 }
 
@@ -83,7 +87,12 @@ impl<S: RecordSource> TrashReader<S> {
         trash.locate(self.reason, &self.source, offset)
     }
 
-    fn read_range(&self, trash: &PartitionTrash, at: ReadPosition, range: LocatedRange) -> Result<TrashRead, RestoreError> {
+    fn read_range(
+        &self,
+        trash: &PartitionTrash,
+        at: ReadPosition,
+        range: LocatedRange,
+    ) -> Result<TrashRead, RestoreError> {
         let mut read = TrashRead {
             records: None,
             loss: None,
@@ -137,7 +146,9 @@ impl<S: RecordSource> TrashReader<S> {
         match self.disks.read(location, offsets.clone()) {
             Ok(records) => Ok(check_batches(&records, offsets)),
             Err(LogError::Corrupt { .. } | LogError::Malformed { .. }) => Ok(CheckedBatches::Damaged),
-            Err(LogError::Io { source, .. }) if matches!(source.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof) => {
+            Err(LogError::Io { source, .. })
+                if matches!(source.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof) =>
+            {
                 Ok(CheckedBatches::Damaged)
             }
             Err(error) => Err(error),
@@ -180,7 +191,14 @@ fn check_batches(records: &Bytes, offsets: Range<Offset>) -> CheckedBatches {
     match first {
         Some(base_offset) => {
             let records = records.slice(..len);
-            CheckedBatches::Intact(StoredRecords { records, base_offset, next_offset }, epoch)
+            CheckedBatches::Intact(
+                StoredRecords {
+                    records,
+                    base_offset,
+                    next_offset,
+                },
+                epoch,
+            )
         }
         None if is_exhausted => CheckedBatches::Empty,
         None => CheckedBatches::Damaged,

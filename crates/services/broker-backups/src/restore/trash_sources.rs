@@ -37,14 +37,28 @@ pub(super) struct SourceDisks {
 impl RecordSource for SourceDisks {
     fn snapshot(&self) -> PartitionTrash {
         // The log comes first, so that records on their way to the trash are seen twice rather than not at all.
-        let partition = self.broker.partitions().get(self.key).filter(|_| self.reads_live_log);
+        let partition = self
+            .broker
+            .partitions()
+            .get(self.key)
+            .filter(|_| self.reads_live_log);
         let mut trash = PartitionTrash {
             live: partition.and_then(|partition| live_log(&partition).ok()),
             ..Default::default()
         };
         for (dir, log_dir) in self.broker.dirs().all().iter().enumerate() {
-            let own = log_dir.trash().entries().into_iter().filter(|(entry, _)| entry.partition == self.key);
-            trash.entries.extend(own.map(|(entry, remaining_ms)| DirectoryEntry { dir, entry, remaining_ms }));
+            let own = log_dir
+                .trash()
+                .entries()
+                .into_iter()
+                .filter(|(entry, _)| entry.partition == self.key);
+            trash
+                .entries
+                .extend(own.map(|(entry, remaining_ms)| DirectoryEntry {
+                    dir,
+                    entry,
+                    remaining_ms,
+                }));
         }
         trash
     }
@@ -53,7 +67,8 @@ impl RecordSource for SourceDisks {
         let dirs = self.broker.dirs();
         let problem = if !dirs.missing().is_empty() || dirs.online().count() < dirs.all().len() {
             "a log directory that may have the records is offline"
-        } else if self.reads_live_log && trash.live.is_none() && dirs.online().any(|dir| dir.holds(self.key)) {
+        } else if self.reads_live_log && trash.live.is_none() && dirs.online().any(|dir| dir.holds(self.key))
+        {
             "this broker's replica of the original topic is out of service"
         } else {
             return Ok(());
@@ -64,17 +79,37 @@ impl RecordSource for SourceDisks {
     fn read(&self, location: RecordLocation, offsets: Range<Offset>) -> Result<Bytes, LogError> {
         let gone = || LogError::Deleted(self.key);
         if let RecordLocation::Entry { dir, id } = location {
-            return self.broker.dirs().all().get(dir).ok_or_else(gone)?.read_trash(id, offsets);
+            return self
+                .broker
+                .dirs()
+                .all()
+                .get(dir)
+                .ok_or_else(gone)?
+                .read_trash(id, offsets);
         }
         let partition = self.broker.partitions().get(self.key).ok_or_else(gone)?;
-        let bytes = if offsets.end - offsets.start > 1 { READ_BYTES } else { 1 };
+        let bytes = if offsets.end - offsets.start > 1 {
+            READ_BYTES
+        } else {
+            1
+        };
         // A batch may reach across the end of `offsets`.
-        match partition.log().read(offsets.start, bytes, partition.high_watermark(), true) {
+        match partition
+            .log()
+            .read(offsets.start, bytes, partition.high_watermark(), true)
+        {
             Ok(chunk) => Ok(chunk.records),
             Err(ReadError::Log(error)) => Err(error),
-            Err(ReadError::OffsetOutOfRange { offset, log_start, log_end }) => {
-                Err(LogError::OutOfRange { partition: self.key, offset, log_start, log_end })
-            }
+            Err(ReadError::OffsetOutOfRange {
+                offset,
+                log_start,
+                log_end,
+            }) => Err(LogError::OutOfRange {
+                partition: self.key,
+                offset,
+                log_start,
+                log_end,
+            }),
         }
     }
 }
@@ -102,11 +137,18 @@ impl SourcePins {
         pins.retain(|key, _| restoring.binary_search(key).is_ok());
         for key in restoring {
             if let Some(restore) = image.topic_restore(key.topic_id)
-                && let Some(source) = restore.trash.as_ref().and_then(|trash| trash.sources.get(&key.partition))
+                && let Some(source) = restore
+                    .trash
+                    .as_ref()
+                    .and_then(|trash| trash.sources.get(&key.partition))
                 && source.broker_id == broker.id().get()
             {
                 let original = TopicIdPartition::new(restore.topic, key.partition);
-                let new = broker.dirs().all().iter().map(|dir| dir.trash().pin(original, source.start_offset));
+                let new = broker
+                    .dirs()
+                    .all()
+                    .iter()
+                    .map(|dir| dir.trash().pin(original, source.start_offset));
                 pins.entry(key).or_insert_with(|| new.collect());
             }
         }

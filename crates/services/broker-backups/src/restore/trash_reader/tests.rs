@@ -19,7 +19,10 @@ impl RecordSource for BatchesOfTen {
             epochs: vec![(self.epoch, self.offsets.start)],
             bytes: 0,
         };
-        PartitionTrash { live: Some(live), ..Default::default() }
+        PartitionTrash {
+            live: Some(live),
+            ..Default::default()
+        }
     }
 
     fn check_complete(&self, _: &PartitionTrash) -> Result<(), RestoreError> {
@@ -39,9 +42,16 @@ impl RecordSource for BatchesOfTen {
 
 fn reader(offsets: Range<Offset>, damaged: Offset) -> TrashReader<BatchesOfTen> {
     TrashReader {
-        disks: BatchesOfTen { offsets, epoch: LeaderEpoch(1), damaged },
+        disks: BatchesOfTen {
+            offsets,
+            epoch: LeaderEpoch(1),
+            damaged,
+        },
         reason: Reason::StartAdvanced,
-        source: v1::TrashSource { end_offset: 80, ..Default::default() },
+        source: v1::TrashSource {
+            end_offset: 80,
+            ..Default::default()
+        },
     }
 }
 
