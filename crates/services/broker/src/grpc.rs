@@ -6,6 +6,7 @@ mod groups;
 mod log_dirs;
 mod mirrors;
 mod transactions;
+mod trash;
 pub(crate) mod txn_markers;
 
 pub(crate) use control::Control;

@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Request, Response, Status};
 
-use super::{damage, log_dirs, txn_markers};
+use super::{damage, log_dirs, trash, txn_markers};
 use crate::tiering::RemoteLogs;
 
 /// Time limit for AwaitMetadata and AwaitRelease.
@@ -396,6 +396,11 @@ impl BrokerControl for Control {
     async fn describe_backup(&self, _: Request<v1::DescribeBackupRequest>) -> Reply<v1::DescribeBackupReply> {
         let backup = self.backup_topics.describe().await;
         backup.map(Response::new).map_err(|error| to_status(&error))
+    }
+
+    async fn list_trash(&self, request: Request<v1::ListTrashRequest>) -> Reply<v1::ListTrashReply> {
+        let reply = trash::list(&self.broker, request.into_inner()).await?;
+        Ok(Response::new(reply))
     }
 
     async fn collect_restore_point(

@@ -1,0 +1,226 @@
+//! ListTrash: what this broker can restore from its disks and from the object store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use prost::Message;
+use strom_broker_backups::live_log;
+use strom_broker_core::broker::Broker;
+use strom_broker_core::remote_trash::{RemoteCopies, remote_copies};
+use strom_metadata::Image;
+use strom_proto::convert::topic_id;
+use strom_proto::v1;
+use strom_tasks::join;
+use strom_trash::Reason;
+use strom_trash::copies::{BucketRange, DirectoryEntry, PartitionTrash, continues_in_log};
+use strom_types::{MetadataOffset, Offset, TopicId, TopicIdPartition};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+use tonic::Status;
+
+const METADATA_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Together below gRPC's default limit of 4 MiB.
+const COPIES_BYTES_MAX: usize = 3 << 20;
+const GROUPS_BYTES_MAX: usize = 512 << 10;
+const PROBLEMS_MAX: usize = 20;
+
+pub(super) async fn list(
+    broker: &Broker,
+    request: v1::ListTrashRequest,
+) -> Result<v1::ListTrashReply, Status> {
+    let (mut applied, wanted) = (
+        broker.applied().subscribe(),
+        MetadataOffset(request.metadata_offset),
+    );
+    let waiting = timeout(METADATA_WAIT_MAX, applied.wait_for(|at| *at >= wanted));
+    if !waiting.await.is_ok_and(|seen| seen.is_ok()) {
+        return Err(Status::deadline_exceeded(
+            "this broker has not applied the metadata yet",
+        ));
+    }
+    let image = broker.metadata().image();
+    let topic = Some(request.topic).filter(|name| !name.is_empty());
+    let named = image
+        .trashed_topics()
+        .filter(|record| Some(&record.name) == topic.as_ref());
+    let deleted: Vec<TopicId> = named
+        .filter_map(|record| topic_id(&record.topic_id).ok())
+        .collect();
+    let remote = Box::pin(remote_copies(broker, &image, topic.as_deref())).await;
+    let own = broker.clone();
+    let mut reply = join(spawn_blocking(move || {
+        list_copies(&own, &image, topic.as_deref(), remote)
+    }))
+    .await;
+    if !deleted.is_empty() {
+        match broker.coordinators().trashed_groups(&deleted).await {
+            Ok(groups) => reply.groups = groups,
+            Err(code) => reply
+                .problems
+                .push(format!("cannot list the groups of the deleted topic: {code}")),
+        }
+    }
+    limit_size(&mut reply);
+    Ok(reply)
+}
+
+/// May read the files of live logs.
+fn list_copies(
+    broker: &Broker,
+    image: &Image,
+    topic: Option<&str>,
+    remote: RemoteCopies,
+) -> v1::ListTrashReply {
+    let mut reply = describe_dirs(broker, remote.pending_purges);
+    let is_bucket_unknown = !remote.problems.is_empty();
+    reply.problems.extend(remote.problems);
+    let mut partitions: BTreeMap<TopicIdPartition, PartitionTrash> = BTreeMap::new();
+    let dirs = broker.dirs().all().iter().enumerate();
+    for (dir, log_dir) in dirs.filter(|(_, log_dir)| log_dir.failure().is_none()) {
+        for (entry, remaining_ms) in log_dir.trash().entries() {
+            if topic.is_none_or(|name| *name == *entry.topic) {
+                let trash = partitions.entry(entry.partition).or_default();
+                trash.entries.push(DirectoryEntry {
+                    dir,
+                    entry,
+                    remaining_ms,
+                });
+            }
+        }
+    }
+    for range in remote.ranges {
+        partitions
+            .entry(range.partition)
+            .or_default()
+            .bucket
+            .push(BucketRange {
+                reason: range.reason,
+                offsets: range.offsets,
+                deleted_end: range.deleted_end,
+                last_epoch: range.last_epoch,
+                bytes: range.bytes,
+                deleted_at: range.deleted_at,
+                remaining_ms: range.remaining_ms,
+            });
+    }
+    for (key, mut trash) in partitions {
+        let Some(name) = topic_name(image, key.topic_id, &trash) else {
+            continue;
+        };
+        let needs_log = !trash.bucket.is_empty()
+            || trash
+                .entries
+                .iter()
+                .any(|held| continues_in_log(held.entry.reason));
+        if let Some(partition) = broker.partitions().get(key).filter(|_| needs_log) {
+            match live_log(&partition) {
+                Ok(log) => trash.live = Some(log),
+                Err(error) => reply
+                    .problems
+                    .push(format!("cannot read {name}-{}: {error}", key.partition)),
+            }
+        }
+        trash.tiered_start = tiered_start(broker, image, key);
+        trash.is_bucket_unknown = is_bucket_unknown;
+        reply.copies.extend(trash.copies(broker.id(), key, &name));
+    }
+    reply
+}
+
+fn describe_dirs(broker: &Broker, remote_purges: Vec<u64>) -> v1::ListTrashReply {
+    let (dirs, mut reply) = (broker.dirs(), v1::ListTrashReply::default());
+    let failed = dirs.all().iter().filter(|dir| dir.failure().is_some());
+    let offline = failed
+        .map(|dir| dir.path())
+        .chain(dirs.missing().iter().map(|dir| dir.path.as_path()));
+    reply
+        .problems
+        .extend(offline.map(|path| format!("the log directory {} is offline", path.display())));
+    let full = dirs.online().filter(|dir| dir.trash().lacks_room());
+    reply
+        .full_dirs
+        .extend(full.map(|dir| dir.path().display().to_string()));
+    let purges = dirs.all().iter().flat_map(|dir| dir.trash().pending_purges());
+    reply
+        .pending_purges
+        .extend(purges.chain(remote_purges).collect::<BTreeSet<u64>>());
+    reply
+}
+
+fn topic_name(image: &Image, id: TopicId, trash: &PartitionTrash) -> Option<String> {
+    let live = image.topic(id).map(|topic| topic.name.to_string());
+    live.or_else(|| Some(image.trashed_topic(id)?.name.clone()))
+        .or_else(|| Some(trash.entries.first()?.entry.topic.to_string()))
+}
+
+/// Only the leader of a tiered partition knows its log start. For other brokers, the bucket may have any record.
+fn tiered_start(broker: &Broker, image: &Image, key: TopicIdPartition) -> Option<Offset> {
+    const TIERED: &str = "remote.storage.enable";
+    if let Some(partition) = broker.partitions().get(key) {
+        let start = || partition.unified_log().log_start_offset().unwrap_or(0);
+        return partition.remote().is_tiered().then(start);
+    }
+    let is_tiered = match image.trashed_topic(key.topic_id) {
+        Some(record) => record
+            .configs
+            .get(TIERED)
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case("true")),
+        None => broker
+            .partitions()
+            .topic_config(image, key.topic_id)
+            .remote_log
+            .is_readable(),
+    };
+    is_tiered.then_some(0)
+}
+
+/// Keeps deleted topics first, and then the largest copies.
+fn limit_size(reply: &mut v1::ListTrashReply) {
+    reply.problems.truncate(PROBLEMS_MAX);
+    reply
+        .copies
+        .sort_by_key(|copy| (copy.reason() != Reason::TopicDeleted, u64::MAX - copy.bytes));
+    if truncate_to(&mut reply.copies, COPIES_BYTES_MAX) {
+        reply
+            .problems
+            .push("the trash has too many entries for one list. Name a topic".to_owned());
+    }
+    if truncate_to(&mut reply.groups, GROUPS_BYTES_MAX) {
+        reply
+            .problems
+            .push("the deleted topic had too many groups to list them all".to_owned());
+    }
+}
+
+/// Returns whether messages were removed.
+fn truncate_to(messages: &mut Vec<impl Message>, bytes_max: usize) -> bool {
+    /// The tag and the length of a field.
+    const FIELD_BYTES: usize = 4;
+    let mut bytes = 0;
+    messages.retain(|message| {
+        bytes += message.encoded_len() + FIELD_BYTES;
+        bytes <= bytes_max
+    });
+    bytes > bytes_max
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortened_list_keeps_deleted_topics_and_reports_a_problem() {
+        let copy = |reason: Reason| v1::TrashCopy {
+            topic: "t".repeat(249),
+            reason: reason.into(),
+            ..Default::default()
+        };
+        let mut reply = v1::ListTrashReply::default();
+        reply.copies.resize(20_000, copy(Reason::Moved));
+        reply.copies.push(copy(Reason::TopicDeleted));
+        limit_size(&mut reply);
+        assert!(reply.encoded_len() < 4 << 20);
+        assert_eq!(reply.copies[0].reason(), Reason::TopicDeleted);
+        assert_eq!(reply.problems.len(), 1);
+    }
+}
