@@ -148,7 +148,9 @@ impl Backup {
         }
         let clock = self.inner.broker.context().expiry_clock();
         let (now, hold) = (clock.now(), clock.hold());
-        let retention = self.delayed_retention(store, &points, hold.held_time(now)).await?;
+        let retention = self
+            .delayed_retention(store, &points, hold.held_time(now))
+            .await?;
         let terms = ExpiryTerms {
             retention,
             delay: limits.expiry_delay,
@@ -184,7 +186,12 @@ async fn delete_expired(
     let first_expired = first_readable(store, expired.clone()).await?;
     for group in expired.chunks(DELETIONS_MAX) {
         let names = group.iter().map(|id| store.folder().name((*id).into()));
-        match store.storage.requests().delete(names.collect(), DeletionReason::BackupExpired).await {
+        match store
+            .storage
+            .requests()
+            .delete(names.collect(), DeletionReason::BackupExpired)
+            .await
+        {
             Err(error) if error.kind() == ErrorKind::Locked => {
                 let first_left = first_readable(store, group.to_vec()).await?;
                 let is_suitable = |point: &RestorePoint| expiry.oldest_candidates().any(|id| id == point.id);
@@ -229,7 +236,10 @@ async fn delete_unlocked(store: &ObjectStore, mut objects: Vec<ObjectInfo>) -> R
     let (mut deleted, mut locked_groups) = (0, 0);
     for group in objects.chunks(DELETIONS_MAX) {
         match store
-            .delete(group.iter().map(|object| object.name.clone()).collect(), DeletionReason::BackupExpired)
+            .delete(
+                group.iter().map(|object| object.name.clone()).collect(),
+                DeletionReason::BackupExpired,
+            )
             .await
         {
             Ok(()) => deleted += group.len(),
@@ -246,7 +256,9 @@ async fn delete_unlocked(store: &ObjectStore, mut objects: Vec<ObjectInfo>) -> R
 /// The oldest restore point of this cluster from which a topic is being restored.
 fn pinned_point(image: &Image, cluster_id: &str) -> Option<MetadataOffset> {
     let is_restoring = |id| image.topic(id).is_some_and(TopicImage::is_restoring);
-    let restores = image.topic_restores();
+    let restores = image
+        .topic_restores()
+        .filter(|(_, restore)| restore.trash.is_none());
     let running =
         restores.filter(|(id, restore)| *restore.origin.cluster_id == *cluster_id && is_restoring(*id));
     running.map(|(_, restore)| restore.origin.index).min()

@@ -62,6 +62,7 @@ impl Partitions {
                 let config = configs
                     .entry(topic)
                     .or_insert_with(|| self.topic_config(image, topic));
+                self.trash.config_changed(topic, &partition.config(), config);
                 partition.log().set_config(self.log_config(image, config));
                 let was_tiered = partition.remote().is_tiered();
                 partition.set_config(config.clone());

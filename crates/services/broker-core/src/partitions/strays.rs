@@ -97,13 +97,8 @@ impl Partitions {
             if let Err(error) = dir.delete_logs(&missing) {
                 warn!(%error, logs = missing.len(), "cannot forget missing logs that belong to no replica");
             }
-            // A deleted topic can be restored only once its logs are in the trash.
-            let trashed =
-                Vec::from_iter(strays.extract_if(.., |key| image.trashed_topic(key.topic_id).is_some()));
-            for (logs, delay) in [(trashed, Duration::ZERO), (strays, delay)] {
-                if let Err(error) = dir.set_aside(&logs, delay) {
-                    error!(%error, logs = logs.len(), "cannot set stray logs aside; they are kept");
-                }
+            if let Err(error) = dir.set_aside(&strays, delay) {
+                error!(%error, logs = strays.len(), "cannot set stray logs aside; they are kept");
             }
         }
         self.resume_dir_moves();

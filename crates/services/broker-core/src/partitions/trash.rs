@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use strom_config::Effective;
+use strom_config::{Effective, TopicConfig};
 use strom_locks::Mutex;
 use strom_log::{Disposal, LogDir, LogDirs, TrashPolicy};
 use strom_metadata::{ConfigResource, Image, TRASH_LEVEL, TRASH_RETENTION, trash_retention_ms};
@@ -60,7 +60,7 @@ impl TrashRules {
         }
     }
 
-    /// Pass only metadata with the broker's registration. An older feature level would disable the trash.
+    /// Pass only metadata with the broker's registration. Older metadata may lack safe mode or a purge.
     pub(super) fn follow(&self, image: &Arc<Image>, lease: &SharedLease) {
         let last = self.followed.lock().clone();
         let purges = match last {
@@ -78,14 +78,30 @@ impl TrashRules {
         };
         for dir in self.dirs.all() {
             let (config, image) = (self.config.clone(), image.clone());
-            // Controllers that have lost metadata may have lost their feature level, too.
             let is_doubtful = awaits_recovery || dir.keeps_strays();
             dir.trash().follow(TrashPolicy {
                 is_paused: is_doubtful || pauses_deletion(&config.settings, &image),
-                is_enabled: is_doubtful || image.feature_level() >= TRASH_LEVEL,
+                is_enabled: image.feature_level() >= TRASH_LEVEL,
                 purges: purges.clone(),
                 disposal: Arc::new(move |key| stray_disposal(&config, &image, key)),
             });
+        }
+    }
+
+    /// Call this before a replica gets the `new` config, so that what it then deletes never counts as routine.
+    pub(super) fn config_changed(&self, topic: TopicId, old: &TopicConfig, new: &TopicConfig) {
+        let limits = |config: &TopicConfig| {
+            (
+                config.cleanup_policy,
+                config.retention_ms,
+                config.retention_bytes,
+                config.min_compaction_lag_ms,
+            )
+        };
+        if limits(old) != limits(new) {
+            for dir in self.dirs.all() {
+                dir.trash().record_config_change(topic);
+            }
         }
     }
 

@@ -57,3 +57,23 @@ fn open_logs_get_a_trash_with_the_feature_level() {
         assert_eq!(partition.log().config().trash_retention_ms, retention_ms);
     }
 }
+
+#[test]
+fn the_trash_learns_of_a_changed_retention() {
+    let mut broker = RunningBroker::begin(&used_disk(), 20, 0);
+    broker.apply_image(with_lineage(&[20], ALL, None));
+    let resource = strom_metadata::ConfigResource::Topic(key(DELETED).topic_id);
+    let retention = Record::Config(v1::ConfigRecord {
+        resource_type: resource.resource_type().into(),
+        resource_name: resource.name(),
+        key: "retention.ms".into(),
+        value: Some("5".into()),
+    });
+    broker.apply_image(with_lineage(&[21], ALL, Some(retention)));
+    broker.apply_image(with_lineage(&[22], NOW, trashed_topic()));
+    let entries = broker.dir.trash().entries();
+    assert_eq!(entries.len(), 2);
+    for (entry, _) in entries {
+        assert_eq!(entry.follows_config_change, entry.partition == key(DELETED));
+    }
+}
