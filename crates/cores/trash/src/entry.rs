@@ -37,3 +37,31 @@ pub struct TrashEntry {
     /// The topic's retention or cleanup policy had just changed, so the entry never becomes routine.
     pub follows_config_change: bool,
 }
+
+#[cfg(test)]
+mod tests {
+    use strom_types::TopicId;
+
+    use super::*;
+
+    impl TrashEntry {
+        /// An entry that stays for a day, of a log that ended at offset 100.
+        pub(crate) fn example(id: u64, partition: i32, reason: Reason, offsets: Range<Offset>) -> Self {
+            TrashEntry {
+                id: EntryId(id),
+                partition: TopicIdPartition::new(TopicId::from_bytes([1; 16]), partition),
+                topic: "orders".into(),
+                reason,
+                original_start: offsets.start,
+                offsets,
+                log_end: 100,
+                last_epoch: LeaderEpoch(0),
+                bytes: 0,
+                deleted_at: WallMs(0),
+                deleted_uptime_ms: 0,
+                retention_ms: 86_400_000,
+                follows_config_change: false,
+            }
+        }
+    }
+}

@@ -1,0 +1,390 @@
+//! The contents of one directory's trash, and when they leave it: by age, for disk space, or because there are too many.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::RangeBounds;
+
+use strom_types::{Offset, TopicIdPartition};
+
+use crate::entry::{EntryId, Reason, TrashEntry};
+
+/// How long a routine entry stays at most.
+pub const ROUTINE_MS: u64 = 3_600_000;
+/// Limits the memory and the inodes that one directory's trash uses.
+pub const ENTRIES_MAX: usize = 100_000;
+
+/// The space of a file system, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct SpareSpace {
+    /// Used and available bytes together, as `df` computes its percentage.
+    pub capacity: u64,
+    pub available: u64,
+    pub reserve: u64,
+}
+
+impl SpareSpace {
+    /// How much more would have to be available for the trash to grow freely.
+    pub fn shortage(&self) -> u64 {
+        (self.capacity / 5)
+            .max(self.reserve.saturating_mul(2))
+            .saturating_sub(self.available)
+    }
+
+    /// How much of a trash of this size must go. A nearly full disk still keeps a small topic.
+    pub fn excess(&self, trash_bytes: u64) -> u64 {
+        let free = self.available.saturating_add(trash_bytes);
+        let allowance = free.saturating_sub(self.reserve.saturating_mul(2)) / 100;
+        self.shortage().min(trash_bytes.saturating_sub(allowance))
+    }
+}
+
+/// An entry, and the sizes of its segments by base offset.
+#[derive(Clone, Debug)]
+pub struct StoredEntry {
+    pub entry: TrashEntry,
+    pub segments: BTreeMap<Offset, u64>,
+}
+
+impl StoredEntry {
+    /// The entry with the offsets and bytes that are left. `None` if it lacks the files that it needs.
+    pub fn readable(&self) -> Option<TrashEntry> {
+        let mut entry = self.entry.clone();
+        match self.segments.keys().next() {
+            Some(base) => entry.offsets.start = entry.original_start.max(*base).min(entry.offsets.end),
+            None if entry.reason == Reason::StartAdvanced || entry.offsets.is_empty() => {}
+            None => return None,
+        }
+        entry.bytes = self.segments.values().sum();
+        Some(entry)
+    }
+
+    /// The steps that remove the entry from its front. The last segment goes with the entry.
+    fn evictions(&self, is_early: bool) -> impl Iterator<Item = Eviction> {
+        let whole = Eviction {
+            entry: self.entry.id,
+            segment: None,
+            end: self.entry.offsets.end,
+            bytes: self.segments.values().next_back().copied().unwrap_or(0),
+            is_early,
+        };
+        let followed = self.segments.iter().zip(self.segments.keys().skip(1));
+        followed
+            .map(move |((base, bytes), end)| Eviction {
+                segment: Some(*base),
+                end: *end,
+                bytes: *bytes,
+                ..whole
+            })
+            .chain([whole])
+    }
+}
+
+/// The removal of an entry's first segment, or of all that is left of the entry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Eviction {
+    pub entry: EntryId,
+    pub segment: Option<Offset>,
+    end: Offset,
+    bytes: u64,
+    /// The entry is neither routine nor expired.
+    pub is_early: bool,
+}
+
+/// What has to leave the trash.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EvictionGoal {
+    /// `None` if nothing expires.
+    pub uptime_ms: Option<u64>,
+    /// Only routine entries expire.
+    pub is_paused: bool,
+    pub bytes: u64,
+    pub entries: usize,
+    /// The last resort before a write fails.
+    pub ignores_pins: bool,
+}
+
+/// An entry, with what the other entries of its partition mean for it.
+#[derive(Clone, Copy, Debug)]
+pub struct RankedEntry<'a> {
+    pub stored: &'a StoredEntry,
+    pub is_routine: bool,
+    /// Number of later entries of the partition.
+    successors: usize,
+}
+
+impl RankedEntry<'_> {
+    /// The uptime at which the entry expires.
+    pub fn deadline_ms(&self) -> u64 {
+        let limit = if self.is_routine { ROUTINE_MS } else { u64::MAX };
+        let entry = &self.stored.entry;
+        entry
+            .deleted_uptime_ms
+            .saturating_add(entry.retention_ms.min(limit))
+    }
+
+    fn has_expired(&self, goal: &EvictionGoal) -> bool {
+        (self.is_routine || !goal.is_paused) && goal.uptime_ms.is_some_and(|now| now >= self.deadline_ms())
+    }
+}
+
+#[derive(Debug, Default)]
+struct PartitionEntries {
+    /// Oldest first.
+    ids: Vec<EntryId>,
+    log_end: Offset,
+}
+
+/// The entries of one directory, and the restores that read them.
+#[derive(Debug, Default)]
+pub struct TrashContents {
+    entries: BTreeMap<EntryId, StoredEntry>,
+    partitions: BTreeMap<TopicIdPartition, PartitionEntries>,
+    /// For each partition, the next offset of each restore.
+    pins: BTreeMap<TopicIdPartition, BTreeMap<u64, Offset>>,
+}
+
+impl TrashContents {
+    /// The id must be new.
+    pub fn insert(&mut self, entry: TrashEntry) {
+        let partition = self.partitions.entry(entry.partition).or_default();
+        let at = partition.ids.partition_point(|id| *id < entry.id);
+        if at == partition.ids.len() {
+            partition.log_end = entry.log_end;
+        }
+        partition.ids.insert(at, entry.id);
+        self.entries.insert(
+            entry.id,
+            StoredEntry {
+                entry,
+                segments: BTreeMap::new(),
+            },
+        );
+    }
+
+    pub fn remove(&mut self, id: EntryId) -> Option<StoredEntry> {
+        let stored = self.entries.remove(&id)?;
+        let partition = self.partitions.entry(stored.entry.partition).or_default();
+        partition.ids.retain(|other| *other != id);
+        if partition.ids.is_empty() {
+            self.partitions.remove(&stored.entry.partition);
+        }
+        Some(stored)
+    }
+
+    pub fn get(&self, id: EntryId) -> Option<&StoredEntry> {
+        self.entries.get(&id)
+    }
+
+    pub fn get_mut(&mut self, id: EntryId) -> Option<&mut StoredEntry> {
+        self.entries.get_mut(&id)
+    }
+
+    /// Oldest first.
+    pub fn all(&self) -> impl ExactSizeIterator<Item = &StoredEntry> {
+        self.entries.values()
+    }
+
+    /// Oldest first.
+    pub fn of(&self, partition: TopicIdPartition) -> impl DoubleEndedIterator<Item = &StoredEntry> {
+        let ids = self
+            .partitions
+            .get(&partition)
+            .into_iter()
+            .flat_map(|entries| &entries.ids);
+        ids.filter_map(|id| self.entries.get(id))
+    }
+
+    pub fn partitions(&self) -> Vec<TopicIdPartition> {
+        self.partitions.keys().copied().collect()
+    }
+
+    pub fn set_log_end(&mut self, partition: TopicIdPartition, end: Offset) {
+        if let Some(entries) = self.partitions.get_mut(&partition) {
+            entries.log_end = end;
+        }
+    }
+
+    pub fn pin(&mut self, partition: TopicIdPartition, pin: u64, from: Offset) {
+        self.pins.entry(partition).or_default().insert(pin, from);
+    }
+
+    pub fn unpin(&mut self, partition: TopicIdPartition, pin: u64) {
+        let pins = self.pins.entry(partition).or_default();
+        pins.remove(&pin);
+        if pins.is_empty() {
+            self.pins.remove(&partition);
+        }
+    }
+
+    pub fn is_pinned(&self, eviction: &Eviction) -> bool {
+        self.get(eviction.entry).is_some_and(|StoredEntry { entry, .. }| {
+            // A restore needs its entry until it ends, even if that has no more records for it.
+            let is_needed =
+                |from: &Offset| *from < eviction.end || (eviction.segment.is_none() && eviction.bytes == 0);
+            self.pins
+                .get(&entry.partition)
+                .is_some_and(|pins| pins.values().any(is_needed))
+        })
+    }
+
+    pub fn pinned_bytes(&self) -> u64 {
+        let entries = self.pins.keys().flat_map(|partition| self.of(*partition));
+        let steps = entries.flat_map(|stored| stored.evictions(false));
+        steps
+            .filter(|step| self.is_pinned(step))
+            .map(|step| step.bytes)
+            .sum()
+    }
+
+    /// The entries of these partitions, by partition and age.
+    pub fn ranked(&self, partitions: impl RangeBounds<TopicIdPartition>) -> Vec<RankedEntry<'_>> {
+        let mut ranked = Vec::new();
+        for (partition, entries) in self.partitions.range(partitions) {
+            // A restore of an unusual cut continues through all later cuts.
+            let (mut has_unusual_cut, mut needed_end) = (false, Offset::MIN);
+            for (stored, successors) in self.of(*partition).zip((0..entries.ids.len()).rev()) {
+                let entry = &stored.entry;
+                let is_routine = match entry.reason {
+                    Reason::StartAdvanced | Reason::Compacted => {
+                        let received = entries.log_end.saturating_sub(entry.log_end);
+                        let deleted = entry.offsets.end.saturating_sub(entry.original_start);
+                        has_unusual_cut |= entry.follows_config_change || received < deleted;
+                        !has_unusual_cut
+                    }
+                    // Its first segment may have the last records of such a cut.
+                    Reason::Moved => stored.segments.range(..needed_end).next().is_none(),
+                    _ => false,
+                };
+                if entry.reason == Reason::StartAdvanced && !is_routine {
+                    needed_end = entry.offsets.end;
+                }
+                ranked.push(RankedEntry {
+                    stored,
+                    is_routine,
+                    successors,
+                });
+            }
+        }
+        ranked
+    }
+
+    /// What to remove, in order: expired entries, then routine ones, then the oldest.
+    pub fn evictions(&self, goal: &EvictionGoal) -> Vec<Eviction> {
+        let (mut due, mut others): (Vec<_>, Vec<_>) = self
+            .ranked(..)
+            .into_iter()
+            .partition(|entry| entry.has_expired(goal));
+        let surplus = goal.entries.saturating_sub(due.len()).min(others.len());
+        if surplus > 0 {
+            // Many small cuts of one partition must not push out a deleted topic.
+            others.sort_by_key(|entry| {
+                (
+                    !entry.is_routine,
+                    Reverse(entry.successors),
+                    entry.stored.entry.id,
+                )
+            });
+            due.extend(others.drain(..surplus));
+        }
+        let steps = |entry: &RankedEntry<'_>| -> Vec<Eviction> {
+            let all = entry
+                .stored
+                .evictions(!entry.is_routine && !entry.has_expired(goal));
+            all.take_while(|step| goal.ignores_pins || !self.is_pinned(step))
+                .collect()
+        };
+        let mut evictions: Vec<_> = due.iter().flat_map(steps).collect();
+        let mut freed: u64 = evictions.iter().map(|step| step.bytes).sum();
+        if freed < goal.bytes {
+            others.sort_by_key(|entry| (!entry.is_routine, entry.stored.entry.id));
+            for step in others.iter().flat_map(steps) {
+                evictions.push(step);
+                freed += step.bytes;
+                if freed >= goal.bytes {
+                    break;
+                }
+            }
+        }
+        evictions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Entries with the ids from 1 on, by partition, reason, start and end. Ten offsets are a segment of ten bytes.
+    fn contents(entries: &[(i32, Reason, Offset, Offset)]) -> TrashContents {
+        let mut contents = TrashContents::default();
+        for (&(partition, reason, start, end), id) in entries.iter().zip(1..) {
+            contents.insert(TrashEntry::example(id, partition, reason, start..end));
+            contents.get_mut(EntryId(id)).unwrap().segments =
+                (start..end).step_by(10).map(|base| (base, 10)).collect();
+        }
+        contents
+    }
+
+    fn evicted(contents: &TrashContents, change: impl FnOnce(&mut EvictionGoal)) -> Vec<u64> {
+        let mut goal = EvictionGoal::default();
+        change(&mut goal);
+        contents
+            .evictions(&goal)
+            .iter()
+            .map(|step| step.entry.0)
+            .collect()
+    }
+
+    #[test]
+    fn the_trash_uses_spare_space_and_a_small_allowance() {
+        let excess = |available, trash| {
+            SpareSpace {
+                capacity: 100_000,
+                available,
+                reserve: 1_000,
+            }
+            .excess(trash)
+        };
+        assert_eq!([excess(20_000, 50_000), excess(19_000, 50_000)], [0, 1_000]);
+        assert_eq!(
+            [excess(10_000, 80), excess(10_000, 2_000), excess(1_000, 80)],
+            [0, 1_900, 80]
+        );
+    }
+
+    #[test]
+    fn a_cut_is_routine_once_it_and_all_older_cuts_are_replaced() {
+        let mut contents = contents(&[(0, Reason::StartAdvanced, 0, 20), (0, Reason::Compacted, 20, 30)]);
+        let partition = contents.partitions()[0];
+        let paused = |goal: &mut EvictionGoal| (goal.uptime_ms, goal.is_paused) = (Some(u64::MAX), true);
+        contents.set_log_end(partition, 119);
+        assert!(evicted(&contents, paused).is_empty());
+        contents.set_log_end(partition, 120);
+        assert_eq!(evicted(&contents, paused), [1, 1, 2]);
+        assert_eq!(contents.ranked(..)[0].deadline_ms(), ROUTINE_MS);
+        contents.get_mut(EntryId(1)).unwrap().entry.follows_config_change = true;
+        assert!(evicted(&contents, paused).is_empty());
+    }
+
+    #[test]
+    fn routine_entries_go_first_and_pinned_segments_stay() {
+        let mut contents = contents(&[
+            (0, Reason::TopicDeleted, 0, 30),
+            (1, Reason::Stray, 0, 10),
+            (2, Reason::Moved, 0, 10),
+        ]);
+        assert_eq!(evicted(&contents, |goal| goal.bytes = 21), [3, 1, 1]);
+        contents.pin(contents.partitions()[0], 1, 15);
+        assert_eq!(evicted(&contents, |goal| goal.bytes = 99), [3, 1, 2]);
+        assert_eq!(contents.pinned_bytes(), 20);
+    }
+
+    #[test]
+    fn many_cuts_do_not_push_out_a_deleted_topic() {
+        let contents = contents(&[
+            (0, Reason::TopicDeleted, 0, 9),
+            (1, Reason::StartAdvanced, 0, 1),
+            (1, Reason::StartAdvanced, 1, 2),
+        ]);
+        assert_eq!(evicted(&contents, |goal| goal.entries = 1), [2]);
+    }
+}
