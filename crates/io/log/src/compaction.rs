@@ -7,6 +7,7 @@
 
 mod batches;
 mod dirty;
+mod erasure;
 mod filter;
 mod key_map;
 mod pass;
@@ -17,6 +18,7 @@ mod writer;
 use strom_types::{ExpiryHold, Offset, TopicIdPartition, WallMs};
 use thiserror::Error;
 
+pub(crate) use self::erasure::erase_deleted;
 pub use self::skip::{SkipError, SkipPlan, skip_damage};
 use crate::error::LogError;
 

@@ -114,6 +114,8 @@ pub struct LogConfig {
     pub segment_jitter_ms: i64,
     /// How long the files of removed segments stay on the disk.
     pub file_delete_delay_ms: i64,
+    /// How long deleted records stay in the trash. With 0, they do not enter it.
+    pub trash_retention_ms: u64,
     pub index_interval_bytes: u32,
     pub segment_index_bytes: u32,
     pub producer_id_expiration_ms: i64,
@@ -136,6 +138,7 @@ impl Default for LogConfig {
             segment_ms: 7 * 24 * 3_600_000,
             segment_jitter_ms: 0,
             file_delete_delay_ms: 60_000,
+            trash_retention_ms: 0,
             index_interval_bytes: 4_096,
             segment_index_bytes: 10 << 20,
             producer_id_expiration_ms: 24 * 3_600_000,

@@ -10,11 +10,13 @@ mod metadata_file;
 mod metadata_position;
 mod missing_logs;
 mod opening;
+mod purging;
 mod removal;
 mod retention;
 mod scrubber;
 mod sync_policy;
 mod threads;
+mod trashing;
 mod writer;
 
 use std::collections::{HashMap, HashSet};
@@ -290,8 +292,9 @@ impl LogDir {
         }
     }
 
-    /// Checks disk space, deletes removed files, trims the tail cache, and writes a checkpoint.
+    /// Checks disk space, maintains the trash, deletes removed files, trims the tail cache, and writes a checkpoint.
     pub fn housekeep(&self) -> Result<(), LogError> {
+        self.inner.trash_round(&self.shared);
         self.inner.run_housekeeping(&self.shared);
         self.inner.checkpoint(&self.shared, false).map(drop)
     }

@@ -14,6 +14,7 @@ use crate::dir::LogDir;
 use crate::dir::meta::KnownDirectory;
 use crate::error::LogError;
 use crate::log::{Log, LogListener};
+use crate::trash::Disposal;
 use directory_index::{DirSlot, DirState};
 
 /// The directories of `log.dirs`, sorted by index.
@@ -209,10 +210,15 @@ impl LogDirs {
     /// Deletes logs from whichever directory holds them. Logs in a failed directory are removed as strays after the
     /// next start.
     pub fn delete_logs(&self, ids: &[TopicIdPartition]) -> Result<(), LogError> {
+        self.trash_logs(&Vec::from_iter(ids.iter().map(|id| (*id, Disposal::DESTROY))))
+    }
+
+    /// Like [`delete_logs`](Self::delete_logs), but the logs enter the trash.
+    pub fn trash_logs(&self, logs: &[(TopicIdPartition, Disposal)]) -> Result<(), LogError> {
         let mut outcome = Ok(());
         for dir in &self.dirs {
             if self.dirs.len() == 1 || dir.failure().is_none() {
-                outcome = outcome.and(dir.delete_logs(ids));
+                outcome = outcome.and(dir.trash_logs(logs));
             }
         }
         outcome

@@ -29,6 +29,7 @@ mod storage;
 mod tail;
 #[cfg(test)]
 mod test_log;
+mod trash;
 mod wal;
 mod walk;
 
@@ -52,3 +53,4 @@ pub use retention::Retention;
 #[cfg(any(test, feature = "fault-storage"))]
 pub use storage::FaultStorage;
 pub use storage::{DirEntry, DiskStorage, DurableFile, Storage, StorageFile, StorageLock, UncachedFile};
+pub use trash::{Disposal, Trash, TrashPin, TrashPolicy};

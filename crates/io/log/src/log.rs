@@ -35,6 +35,7 @@ mod state;
 mod tiered;
 mod timestamps;
 mod transactions;
+mod trashing;
 mod truncation;
 mod unsynced;
 mod wal_part;
@@ -72,6 +73,7 @@ pub(crate) use scrub::{ScrubOutcome, SegmentScrub};
 pub(crate) use state::{LogState, Phase};
 pub use tiered::{CompleteSegment, LogSegments, TieredLog, snapshot_stable_offset};
 pub use transactions::LogLayout;
+pub(crate) use trashing::DepartingLog;
 pub(crate) use wal_part::WalCandidate;
 pub(crate) use write::WriteResult;
 
@@ -121,7 +123,7 @@ impl Log {
             jitter_seed: roll::jitter_seed(id),
             ..LogState::new(config, entry, journaled)
         };
-        let path = dir.path.join(id.to_string());
+        let path = dir.path.join(id.to_string()).into_boxed_path();
         Arc::new_cyclic(|weak| Log {
             files: LogFiles {
                 id,

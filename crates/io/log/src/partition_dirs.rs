@@ -11,6 +11,8 @@ use crate::error::{LogError, is_out_of_handles};
 use crate::storage::{Storage, read_file, write_all_at};
 
 pub(crate) const TRASH_SUFFIX: &str = ".deleted";
+/// Releases without a trash remove this folder at their start, because of its suffix.
+pub(crate) const TRASH_FOLDER: &str = "trash.deleted";
 /// Kafka's suffix for logs that belong to no replica of the broker.
 pub(crate) const STRAY_SUFFIX: &str = "-stray";
 pub(crate) const DAMAGED_SUFFIX: &str = "-damaged";
@@ -46,7 +48,7 @@ pub(crate) fn list_partitions(storage: &dyn Storage, path: &Path) -> Result<Data
                 .extend(marked.and_then(|id| id.parse::<TopicIdPartition>().ok()));
         } else if entry.name.ends_with(DAMAGED_SUFFIX) {
             contents.damaged.push(path.join(entry.name));
-        } else if entry.name.ends_with(TRASH_SUFFIX) {
+        } else if entry.name.ends_with(TRASH_SUFFIX) && entry.name != TRASH_FOLDER {
             contents.trash.push(path.join(entry.name));
         } else if entry.name.ends_with(STRAY_SUFFIX) {
             contents.strays.push(path.join(entry.name));
@@ -84,7 +86,17 @@ pub(crate) fn sync_topic(storage: &dyn Storage, partition: &Path) -> io::Result<
 
 /// The topic's name from the partition's own file. `None` if the file is missing or damaged.
 pub(crate) fn read_topic(storage: &dyn Storage, path: &Path, id: TopicIdPartition) -> Option<Arc<str>> {
-    let text = read_metadata(storage, &path.join(id.to_string()))?;
+    read_topic_in(storage, &path.join(id.to_string()))
+}
+
+/// The partition of a log that was set aside.
+pub(crate) fn partition_of(log: &Path) -> Option<TopicIdPartition> {
+    log.file_name()?.to_str()?.split('.').next()?.parse().ok()
+}
+
+/// Like [`read_topic`], for a log's directory with any name.
+pub(crate) fn read_topic_in(storage: &dyn Storage, log: &Path) -> Option<Arc<str>> {
+    let text = read_metadata(storage, log)?;
     let topic = field(&text, "topic: ")?;
     strom_types::validate_topic_name(topic).ok()?;
     Some(topic.into())

@@ -1,6 +1,7 @@
 //! The file operations that a log needs, behind a trait, so that tests and the simulator can simulate power losses and
 //! full disks.
 
+mod auxiliary;
 mod checked_bytes;
 mod dirty_files;
 mod disk;
@@ -22,6 +23,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use auxiliary::{free_preallocation, remove_dir_if_exists, remove_file_if_exists, resize};
 pub use disk::DiskStorage;
 pub use durable::DurableFile;
 use durable::SyncAfterWrite;
@@ -29,6 +31,8 @@ use durable::SyncAfterWrite;
 pub use fault::FaultStorage;
 use uncached::DropAfterRead;
 pub use uncached::UncachedFile;
+
+const COPY_BYTES: usize = 1 << 20;
 
 /// An open file. Writes reach the page cache. Only [`sync_data`](Self::sync_data) makes them durable.
 pub trait StorageFile: Send + Sync + fmt::Debug {
@@ -133,6 +137,10 @@ pub trait Storage: Send + Sync + fmt::Debug {
     fn total_bytes(&self) -> io::Result<u64> {
         Ok(u64::MAX)
     }
+    /// Used and available bytes together. Unlike the size, it leaves out what is reserved for other users.
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        self.total_bytes()
+    }
     /// Tries to lock a file. `None` if another process holds the lock.
     fn try_lock(&self, path: &Path) -> io::Result<Option<StorageLock>>;
 }
@@ -165,7 +173,7 @@ pub(crate) fn replace_file(
 ) -> io::Result<()> {
     let tmp = path.with_extension("tmp");
     let file = storage.open(&tmp, true)?;
-    file.set_len(0)?;
+    resize(&*file, &tmp, 0)?;
     write_all_at(&*file, bytes, 0)?;
     if durable {
         file.sync_data()?;
@@ -215,8 +223,21 @@ pub(crate) fn write_chunks_at(
     Ok(at - offset)
 }
 
-pub(crate) fn remove_file_if_exists(storage: &dyn Storage, path: &Path) -> io::Result<()> {
-    match storage.remove_file(path) {
+/// Copies a range of `from` to the start of `to`.
+pub(crate) fn copy_range(from: &dyn StorageFile, range: Range<u64>, to: &dyn StorageFile) -> io::Result<()> {
+    for position in (range.start..range.end).step_by(COPY_BYTES) {
+        let left = usize::try_from(range.end - position).unwrap_or(usize::MAX);
+        let bytes = from.read_at(position, left.min(COPY_BYTES))?;
+        if bytes.len() < left.min(COPY_BYTES) {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        write_all_at(to, &bytes, position - range.start)?;
+    }
+    Ok(())
+}
+
+pub(crate) fn ignore_missing(outcome: io::Result<()>) -> io::Result<()> {
+    match outcome {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }

@@ -50,6 +50,10 @@ pub(crate) fn open(disk: &FaultStorage, durable: bool) -> (LogDir, Arc<Log>) {
 
 /// Appends one record.
 pub(crate) fn append(log: &Log) {
+    append_in(log, LeaderEpoch(0));
+}
+
+pub(crate) fn append_in(log: &Log, leader_epoch: LeaderEpoch) {
     let mut builder = BatchBuilder::new();
     let record = NewRecord {
         timestamp: 1,
@@ -59,7 +63,7 @@ pub(crate) fn append(log: &Log) {
     };
     builder.push(&record).unwrap();
     let by = LeaderAppend {
-        leader_epoch: LeaderEpoch(0),
+        leader_epoch,
         now: WallMs(1),
         log_append_time: false,
     };

@@ -14,6 +14,7 @@
 //! which shows where the entries in a file end.
 
 mod entry;
+mod erasure;
 mod files;
 mod release;
 mod replay;
@@ -24,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use strom_locks::{Condvar, Mutex};
+use strom_locks::{Condvar, Mutex, RwLock};
 use strom_types::TopicIdPartition;
 use uuid::Uuid;
 
@@ -72,6 +73,8 @@ pub(crate) struct Wal<L> {
     state: Mutex<State<L>>,
     /// Notified when an entry has reached the disk, or could not be written.
     entry_finished: Condvar,
+    /// Shared by the writes of entries, and exclusive while unused bytes are erased.
+    writes: RwLock<()>,
 }
 
 /// An entry that has its position and its sequence, but is not written yet.
@@ -102,6 +105,7 @@ impl<L> Wal<L> {
                 ..State::default()
             }),
             entry_finished: Condvar::new(),
+            writes: RwLock::default(),
         }
     }
 
@@ -140,7 +144,9 @@ impl<L> Wal<L> {
 
     /// Writes the entry. When this returns, the entry and all entries before it are on the disk.
     pub(crate) fn finish(&self, entry: &PendingEntry) -> Result<(), LogError> {
+        let turn = self.writes.read();
         let written = entry.file.write_durably(&entry.chunks, entry.at);
+        drop(turn);
         let mut state = self.state.lock();
         match written {
             Ok(()) => state.mark_durable(entry.seq),
@@ -214,6 +220,14 @@ impl<L> Wal<L> {
         while state.files.len() > 1 && state.files.front().is_some_and(|file| file.last_seq < released) {
             let file = state.files.pop_front();
             state.free.extend(file.map(|file| file.file));
+        }
+        if let Some(release) = release
+            && let Some(file) = state
+                .files
+                .front_mut()
+                .filter(|file| file.first_seq < release.bound)
+        {
+            file.released = file.released.max(release.position);
         }
         Ok(())
     }

@@ -32,6 +32,7 @@ mod threads;
 mod tiered;
 mod topic_settings;
 mod transactions;
+mod trash;
 mod wal;
 mod wal_full_disk;
 mod wal_release;

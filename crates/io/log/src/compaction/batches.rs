@@ -17,6 +17,7 @@ pub(super) struct SegmentBatches<'a> {
     file: Arc<dyn StorageFile>,
     batches: BatchReader,
     next_offset: Offset,
+    records: i64,
 }
 
 impl<'a> SegmentBatches<'a> {
@@ -26,6 +27,7 @@ impl<'a> SegmentBatches<'a> {
             pass,
             source,
             next_offset: source.base,
+            records: 0,
             batches: BatchReader::new(0..source.size, pass.io_bytes),
         })
     }
@@ -36,6 +38,12 @@ impl<'a> SegmentBatches<'a> {
 
     pub(super) fn is_at_end(&self) -> bool {
         self.batches.is_at_end()
+    }
+
+    /// The base offset of a segment that was read to its end, unless an earlier pass has removed records from it.
+    pub(super) fn base_if_original(&self, first_dirty: Offset) -> Option<Offset> {
+        let SourceSegment { base, end, .. } = self.source;
+        (end > first_dirty || self.records == end - base).then_some(base)
     }
 
     /// Returns the next batch, or `None` at the end of the segment.
@@ -55,6 +63,7 @@ impl<'a> SegmentBatches<'a> {
                 Err(pass.damaged(source, self.batches.position(), what))
             }
             Ok(Some(batch)) => {
+                self.records += i64::from(batch.header.record_count);
                 self.next_offset = batch.header.next_offset();
                 Ok(Some(batch))
             }

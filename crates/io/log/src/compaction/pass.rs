@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use strom_records::MAX_DECOMPRESSED_BYTES;
+use strom_trash::Reason;
 use strom_types::{LeaderEpoch, Offset};
 
 use super::batches::SegmentBatches;
@@ -195,6 +196,7 @@ impl<'a> Pass<'a> {
         let original = (group.len() == 1).then(|| batches.file().clone());
         let mut writer = SegmentWriter::new(self, Segment::new(first.base), original);
         let mut rest = group.iter().skip(1);
+        let mut first_original: Option<Offset> = None;
         loop {
             while let Some(batch) = batches.next()? {
                 let is_last = batches.is_at_end() && rest.len() == 0;
@@ -207,6 +209,7 @@ impl<'a> Pass<'a> {
                     }
                 }
             }
+            first_original = first_original.or(batches.base_if_original(filter.first_dirty));
             match rest.next() {
                 Some(source) => batches = SegmentBatches::new(self, *source)?,
                 None => break,
@@ -216,6 +219,8 @@ impl<'a> Pass<'a> {
         let lacks_markers = std::mem::take(&mut filter.lacks_markers);
         let has_txn_index = !aborted.is_empty() || group.iter().any(|source| source.has_aborted);
         let aborted = has_txn_index.then_some(aborted);
+        // Segments that are only joined stay originals.
+        let trashed = first_original.filter(|_| writer.records < last.end - first.base);
         let Some(segment) = writer.finish(last.end, aborted.as_deref())? else {
             return Ok(());
         };
@@ -227,6 +232,7 @@ impl<'a> Pass<'a> {
             segment,
             generation: self.generation,
             lacks_markers,
+            trashed: trashed.map(|from| (Reason::Compacted, from)),
         })?;
         replaced.then_some(()).ok_or(CompactionError::ConcurrentChange)
     }

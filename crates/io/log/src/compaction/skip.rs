@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use strom_records::{Batch, BatchHeader, ControlMarker, HEADER_LEN, MarkerKind, empty_batch};
+use strom_trash::Reason;
 use strom_types::{LeaderEpoch, Offset};
 use thiserror::Error;
 
@@ -95,6 +96,7 @@ pub fn skip_damage(log: &Log, plan: &SkipPlan) -> Result<(), SkipError> {
         segment: rewrite.run(plan)?,
         generation,
         lacks_markers: false,
+        trashed: Some((Reason::Damaged, base)),
     })?;
     if !is_replaced {
         return Err(CompactionError::ConcurrentChange.into());

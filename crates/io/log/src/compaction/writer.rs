@@ -23,6 +23,8 @@ pub(super) struct SegmentWriter<'a> {
     /// Bytes that have not been written to the file yet.
     buffer: Vec<u8>,
     interval: u64,
+    /// Number of records in the new segment.
+    pub(super) records: i64,
 }
 
 impl<'a> SegmentWriter<'a> {
@@ -33,6 +35,7 @@ impl<'a> SegmentWriter<'a> {
             original,
             file: None,
             buffer: Vec::new(),
+            records: 0,
             interval: u64::from(pass.log.config().index_interval_bytes),
         }
     }
@@ -80,6 +83,7 @@ impl<'a> SegmentWriter<'a> {
     fn record(&mut self, header: &BatchHeader, bytes: &[u8]) {
         let len = bytes.len() as u64;
         let (last, newest) = (header.last_offset(), header.max_timestamp);
+        self.records += i64::from(header.record_count);
         self.segment.record(last, len, newest, self.interval);
     }
 

@@ -46,6 +46,7 @@ impl LogDir {
         self.shared
             .deleted_segments
             .remove_due(&*self.shared.storage, true);
+        self.shared.trash.store_uptime(0);
         self.write_oldest_segments(seq);
         meta::write_clean_marker(&*self.shared.storage, &self.shared.path, epoch, seq)
     }
@@ -66,6 +67,7 @@ impl LogDir {
 
     fn stop_threads(&self) {
         self.inner.housekeeper.stop();
+        self.shared.trash.stop();
         self.shared.queues.write.stop();
         self.shared.queues.flush.stop();
         self.shared.queues.late_flush.stop();

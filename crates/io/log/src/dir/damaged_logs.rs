@@ -1,6 +1,7 @@
 //! Damaged logs that are replaced as a whole. They are set aside, and stay until the broker no longer needs them, because
 //! they may have the last intact copy of some records.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
@@ -13,6 +14,7 @@ use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 use uuid::Uuid;
 
 use super::LogDir;
+use super::trashing::describe_set_aside;
 use crate::batch_reader::{BatchReader, ReadFault};
 use crate::batch_search::next_intact_batch;
 use crate::error::LogError;
@@ -117,26 +119,32 @@ impl DamagedLogFiles<'_> {
         logs
     }
 
-    /// Deletes the log in the background.
+    /// Moves the log to the trash, in the background.
     pub fn delete(&self, log: &SetAsideLog) {
         self.dir.damage.set_aside.lock().retain(|known| known != log);
-        self.dir.inner.housekeeper.trash(log.path.clone());
+        self.dir.inner.housekeeper.release(log.path.clone());
     }
 
-    /// If the disk is short of space, deletes the segments that end at `copied` or before. So a log and its replacement
+    /// If the disk is short of space, discards the segments that end at `copied` or before. So a log and its replacement
     /// together need only one segment more than the log.
     pub fn make_room(&self, log: &SetAsideLog, copied: Offset) -> Result<(), LogError> {
         let (storage, reserve) = (&*self.dir.shared.storage, self.dir.shared.disk_reserve());
         let remove = || -> io::Result<()> {
             let spare = (storage.total_bytes()? / SPARE_DIVISOR).max(reserve.saturating_mul(2));
             let bases = self.segments(&log.path)?;
+            let (trash, whole) = (
+                self.dir.trash(),
+                LazyCell::new(|| describe_set_aside(&self.dir.shared, &log.path)),
+            );
             for (base, end) in bases.iter().zip(bases.iter().skip(1)) {
                 if *end > copied || storage.available_bytes()? >= spare {
                     break;
                 }
-                for kind in SegmentFile::ALL {
-                    remove_file_if_exists(storage, &kind.path(&log.path, *base))?;
-                }
+                let entry = (*whole).clone().and_then(|mut records| {
+                    records.offsets = records.offsets.start.max(*base)..*end;
+                    trash.begin(&records)
+                });
+                trash.discard_segment(entry, &log.path, *base)?;
             }
             Ok(())
         };

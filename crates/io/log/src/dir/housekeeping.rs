@@ -1,6 +1,6 @@
 //! Housekeeping: writes checkpoints, deletes files, trims the tail cache, and notices when a full disk has space again.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -8,11 +8,13 @@ use std::time::{Duration, Instant};
 use strom_locks::{Condvar, Mutex};
 
 use super::Inner;
+use super::purging::PurgeBackoff;
 use crate::error::{LogError, is_out_of_handles};
 use crate::format::log_checkpoint::{CHECKPOINT_FILE, Checkpoint};
 use crate::log::LogCheckpoint;
 use crate::log::shared::DirShared;
 use crate::storage::replace_file;
+use crate::trash::destruction::destroy_dir;
 
 /// If fewer bytes than this were appended, a checkpoint can wait longer. Recovery then has little to scan, while the
 /// checkpoint's sync of the whole file system delays appends.
@@ -25,12 +27,19 @@ pub(crate) struct Housekeeper {
     dir: Arc<DirShared>,
     state: Mutex<State>,
     changed: Condvar,
+    stopping: Condvar,
+    /// Held for a checkpoint, because purges write them, too.
+    checkpoint_turn: Mutex<()>,
+    /// Held for an attempt to complete the purges.
+    pub(super) purge_backoff: Mutex<Option<PurgeBackoff>>,
 }
 
 #[derive(Default)]
 struct State {
     stopped: bool,
-    trash: Vec<PathBuf>,
+    deleted: Vec<PathBuf>,
+    /// Damaged logs that are no longer needed.
+    released: Vec<PathBuf>,
     /// Directories that could not be removed for lack of a file handle. They are tried again at the next tick.
     again: Vec<PathBuf>,
     /// Stray logs that will be deleted at `strays_due`.
@@ -42,21 +51,24 @@ struct State {
 }
 
 impl Housekeeper {
-    pub(crate) fn new(dir: Arc<DirShared>, trash: Vec<PathBuf>, strays: Vec<PathBuf>) -> Self {
+    pub(crate) fn new(dir: Arc<DirShared>, deleted: Vec<PathBuf>, strays: Vec<PathBuf>) -> Self {
         Housekeeper {
             dir,
             state: Mutex::new(State {
-                trash,
+                deleted,
                 strays,
                 ..State::default()
             }),
             changed: Condvar::new(),
+            stopping: Condvar::new(),
+            checkpoint_turn: Mutex::default(),
+            purge_backoff: Mutex::default(),
         }
     }
 
     /// Deletes a renamed directory in the background.
-    pub(crate) fn trash(&self, path: PathBuf) {
-        self.state.lock().trash.push(path);
+    pub(crate) fn destroy(&self, path: PathBuf) {
+        self.state.lock().deleted.push(path);
         self.changed.notify_one();
     }
 
@@ -79,35 +91,62 @@ impl Housekeeper {
 
     pub(crate) fn stop(&self) {
         self.state.lock().stopped = true;
+        self.stopping.notify_one();
         self.changed.notify_one();
     }
 
     /// Sleeps for a tick, or less if there is something to delete. Returns `false` when stopped.
     fn wait(&self) -> bool {
         let mut state = self.state.lock();
-        if !state.stopped && state.trash.is_empty() {
+        if !state.stopped && state.deleted.is_empty() {
             state = self.changed.wait_for(state, TICK);
         }
         !state.stopped
     }
 
-    fn empty_trash(&self) {
-        let trash = {
+    /// Returns `false` when stopped.
+    pub(super) fn wait_for_tick(&self) -> bool {
+        let mut state = self.state.lock();
+        if !state.stopped {
+            state = self.stopping.wait_for(state, TICK);
+        }
+        !state.stopped
+    }
+
+    /// Moves a log that was set aside to the trash, in the background.
+    pub(super) fn release(&self, path: PathBuf) {
+        self.state.lock().released.push(path);
+    }
+
+    /// The stray and damaged logs that are no longer needed.
+    pub(super) fn take_released(&self, skips_delay: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
+        let mut state = self.state.lock();
+        let mut released = std::mem::take(&mut state.released);
+        if let Some(due) = state.strays_due.filter(|_| !state.are_strays_paused) {
+            let is_due = due <= Instant::now();
+            released.extend(
+                state
+                    .strays
+                    .extract_if(.., |path| is_due || skips_delay(path.as_path())),
+            );
+        }
+        released
+    }
+
+    fn remove_deleted(&self) {
+        let deleted = {
             let mut state = self.state.lock();
-            let mut trash = std::mem::take(&mut state.trash);
-            trash.append(&mut state.again);
-            if !state.are_strays_paused && state.strays_due.is_some_and(|due| due <= Instant::now()) {
-                trash.append(&mut state.strays);
-            }
-            trash
+            let mut deleted = std::mem::take(&mut state.deleted);
+            deleted.append(&mut state.again);
+            deleted
         };
-        for path in trash {
-            match self.dir.storage.remove_dir_all(&path) {
+        for path in deleted {
+            match destroy_dir(&*self.dir.storage, &path) {
                 Err(error) if is_out_of_handles(&error) => self.state.lock().again.push(path),
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(error) => {
                     tracing::warn!(path = %path.display(), %error, "cannot remove a deleted log; the next start will");
                 }
-                _ => {}
+                Ok(()) => {}
             }
         }
     }
@@ -143,7 +182,7 @@ impl Inner {
     }
 
     pub(super) fn run_housekeeping(&self, shared: &DirShared) {
-        self.housekeeper.empty_trash();
+        self.housekeeper.remove_deleted();
         shared
             .deleted_segments
             .remove_due(&*shared.storage, shared.is_full());
@@ -162,6 +201,7 @@ impl Inner {
         if let Some(error) = shared.failure() {
             return Err(error.clone());
         }
+        let _turn = self.housekeeper.checkpoint_turn.lock();
         let seq = shared.checkpoints.begin();
         // Taken before the logs are written, so that later entries of the write-ahead log are not released.
         let mut release = Some(shared.wal.everything());

@@ -60,7 +60,6 @@ impl LogDir {
         let contents = list_partitions(&*storage, path)?;
         let on_disk = contents.partitions;
         let futures = FutureLogs::read(&*storage, path)?;
-        let journal = EpochJournal::read(&*storage, path)?;
         let lost = is_damaged && !on_disk.is_empty();
         let clean_epoch = marker
             .filter(|(_, seq)| *seq == checkpoint.seq && !lost)
@@ -74,7 +73,8 @@ impl LogDir {
             checkpoint_seq: checkpoint.seq,
             checkpoint_lost: lost,
             durable_offsets,
-            journal,
+            journal: EpochJournal::read(&*storage, path)?,
+            index: meta.index,
         };
         let shared = Arc::new(DirShared::new(path.to_owned(), storage, config, listener, stored));
         shared.kept_epochs.load(&*shared.storage, path)?;

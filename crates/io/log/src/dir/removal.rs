@@ -17,8 +17,8 @@ use crate::partition_dirs::{self, STRAY_SUFFIX, TRASH_SUFFIX};
 type MoveOutcome = (Vec<PathBuf>, Result<(), LogError>);
 
 impl LogDir {
-    /// Deletes partitions. When this returns, their names are free. Their disk space is freed in the background.
-    /// Partitions without a log are ignored.
+    /// Deletes partitions without the trash. When this returns, their names are free. Their disk space is freed in the
+    /// background. Partitions without a log are ignored.
     pub fn delete_logs(&self, ids: &[TopicIdPartition]) -> Result<(), LogError> {
         let trash = |id: &TopicIdPartition| {
             let n = self.inner.trash_names.fetch_add(1, Ordering::Relaxed);
@@ -29,7 +29,7 @@ impl LogDir {
         let (moved, outcome) = self.move_out(&moves)?;
         moved
             .into_iter()
-            .for_each(|path| self.inner.housekeeper.trash(path));
+            .for_each(|path| self.inner.housekeeper.destroy(path));
         outcome
     }
 
@@ -69,11 +69,9 @@ impl LogDir {
 
     /// Until the next call, deletes no stray logs of these partitions that are already set aside.
     pub fn hold_strays(&self, is_held: impl Fn(TopicIdPartition) -> bool) {
-        self.inner.housekeeper.hold_strays(|path| {
-            let name = path.file_name().and_then(|name| name.to_str());
-            let id = name.and_then(|name| name.split('.').next()?.parse::<TopicIdPartition>().ok());
-            id.is_some_and(&is_held)
-        });
+        self.inner
+            .housekeeper
+            .hold_strays(|path| partition_dirs::partition_of(path).is_some_and(&is_held));
     }
 
     /// Moves these logs, and the strays that are set aside, into a folder where they stay. Then the directory no longer
@@ -121,6 +119,7 @@ impl LogDir {
                 tracing::warn!(partition = %log.id(), %error, "cannot write the end of a log that is set aside");
             }
         }
+        moves.iter().for_each(|(id, _)| self.mark_log_start(*id));
         let (moved, outcome) = self.move_out(moves)?;
         let stored = match moved.is_empty() {
             true => Ok(()),
@@ -166,7 +165,7 @@ impl LogDir {
     /// Closes logs and renames their directories. Returns the new paths, and the first error of a rename. A log that
     /// could not be renamed stays in the directory, closed. One entry in the write-ahead log covers all logs, and is
     /// written without holding any log's lock.
-    fn move_out(&self, moves: &[(TopicIdPartition, PathBuf)]) -> Result<MoveOutcome, LogError> {
+    pub(super) fn move_out(&self, moves: &[(TopicIdPartition, PathBuf)]) -> Result<MoveOutcome, LogError> {
         let (mut renames, mut forgotten) = (Vec::new(), Vec::new());
         let mut had_marks = false;
         for (id, to) in moves {

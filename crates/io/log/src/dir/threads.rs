@@ -69,6 +69,11 @@ impl LogDir {
         threads.push(spawn("log-housekeeper", |inner, shared| {
             inner.run_housekeeper(shared);
         })?);
+        threads.push(spawn("log-trash", |inner, shared| {
+            while inner.housekeeper.wait_for_tick() {
+                inner.trash_round(shared);
+            }
+        })?);
         if self.shared.config.disk_timeout_ms > 0 {
             // A stop does not wait for this thread, because it watches the disk during the stop, too.
             drop(spawn("log-watchdog", |_, shared| shared.watch_disk())?);

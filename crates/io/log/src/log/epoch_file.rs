@@ -10,7 +10,7 @@ use super::{Log, LogFiles, LogState, Phase};
 use crate::epoch_cache::EpochCache;
 use crate::error::LogError;
 use crate::format::leader_epoch_checkpoint::{EPOCH_FILE, EpochFileUpdate, LeaderEpochCheckpoint};
-use crate::storage::{StorageFile, write_all_at};
+use crate::storage::{StorageFile, resize, write_all_at};
 
 /// Checkpoints and mutations use different names for the new file, so that neither waits for the other.
 const STAGED_BY_CHECKPOINT: &str = "leader-epoch-checkpoint.staged";
@@ -79,7 +79,7 @@ impl LogFiles {
         let path = self.path.join(name);
         let write = || -> std::io::Result<Arc<dyn StorageFile>> {
             let file = self.dir.storage.open(&path, true)?;
-            file.set_len(0)?;
+            resize(&*file, &path, 0)?;
             write_all_at(&*file, &bytes, 0)?;
             Ok(file)
         };

@@ -1,11 +1,12 @@
 //! A log's files, and the operations on them that take no lock.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use strom_trash::EntryId;
 use strom_types::{Offset, TopicIdPartition};
 
 use super::loader::LogLoader;
@@ -29,7 +30,7 @@ pub(crate) struct LogFiles {
     pub(crate) id: TopicIdPartition,
     pub(crate) topic: Arc<str>,
     /// The partition's directory.
-    pub(crate) path: PathBuf,
+    pub(crate) path: Box<Path>,
     /// The data directory.
     pub(crate) dir: Arc<DirShared>,
     /// Whether a transaction may hold back the last stable offset. If not, readers need not take the `state` lock.
@@ -144,6 +145,7 @@ impl LogFiles {
                 .storage
                 .available_bytes()
                 .unwrap_or(0)
+                .saturating_sub(self.dir.trash.bytes())
                 .saturating_sub(self.dir.disk_reserve())
         };
         if file.size().is_ok_and(|size| size == 0) && room() > bytes {
@@ -231,20 +233,28 @@ impl LogFiles {
     }
 
     /// Removes a segment's files. The `.log` file stays open until the mutation ends: see `MutationStep::finish`.
-    pub(super) fn remove_segment(&self, segment: &mut Segment) -> Result<(), LogError> {
+    pub(super) fn remove_segment(
+        &self,
+        entry: Option<EntryId>,
+        segment: &mut Segment,
+    ) -> Result<(), LogError> {
         if segment.file.is_none() {
             let path = SegmentFile::Log.path(&self.path, segment.base_offset);
             segment.file = self.dir.storage.open(&path, false).ok();
         }
-        self.remove_segment_files(segment.base_offset)
+        self.discard_segment(entry, segment.base_offset)
     }
 
-    pub(super) fn remove_segment_files(&self, base: Offset) -> Result<(), LogError> {
-        let mut files = SegmentFile::ALL.iter();
-        files.try_for_each(|kind| self.remove(&kind.path(&self.path, base)))
+    /// Moves a segment into this entry of the trash, or else destroys it.
+    pub(super) fn discard_segment(&self, entry: Option<EntryId>, base: Offset) -> Result<(), LogError> {
+        self.dir
+            .trash
+            .discard_segment(entry, &self.path, base)
+            .map_err(|error| self.io_error("remove", base, error))
     }
 
-    pub(super) fn remove(&self, path: &std::path::Path) -> Result<(), LogError> {
+    /// Removes a file without records.
+    pub(super) fn remove(&self, path: &Path) -> Result<(), LogError> {
         remove_file_if_exists(&*self.dir.storage, path).map_err(|error| LogError::io("remove", path, error))
     }
 }

@@ -7,13 +7,14 @@ use std::path::Path;
 use strom_locks::Mutex;
 use strom_types::{LeaderEpoch, Offset};
 
-use super::segment_copy::{check_room, copy_range};
+use super::segment_copy::check_room;
 use super::shared::kept_epochs::KEPT_FOLDER;
 use super::{Log, LogFiles, LogState};
 use crate::error::LogError;
 use crate::segment::{LogPosition, SegmentFile};
-use crate::storage::write_all_at;
+use crate::storage::{copy_range, write_all_at};
 use crate::tail::TailBatches;
+use crate::trash::destruction::destroy_dir;
 
 /// The end of a log that is about to be dropped.
 pub(super) struct KeptRecords {
@@ -98,6 +99,8 @@ impl KeptRecords {
                     .sum(),
             )?;
             let (staged, path) = (folder.join(format!("{}.tmp", self.name)), folder.join(&self.name));
+            // An earlier attempt may have left it.
+            destroy_dir(&**storage, &staged)?;
             storage.create_dir(&staged)?;
             for (base, bytes) in &self.segments {
                 self.write_segment(files, &staged, *base, bytes)?;
@@ -122,7 +125,6 @@ impl KeptRecords {
     ) -> io::Result<()> {
         let storage = &files.dir.storage;
         let copy = storage.open(&SegmentFile::Log.path(folder, base.max(self.from.offset)), true)?;
-        copy.set_len(0)?;
         let mut unwritten = self
             .unwritten
             .iter()
@@ -148,10 +150,39 @@ impl KeptRecords {
 
 #[cfg(test)]
 mod tests {
+    use strom_types::{BrokerEpoch, MetadataOffset, MetadataPosition};
+
     use super::*;
     use crate::storage::{Storage, read_file};
-    use crate::test_log::{append, open};
+    use crate::test_log::{append, append_in, open};
     use crate::{FaultStorage, Mutation};
+
+    #[test]
+    fn records_are_saved_only_by_a_broker_that_has_missed_the_recovery() {
+        for has_promised in [false, true] {
+            let (dir, log) = open(&FaultStorage::default(), false);
+            append(&log);
+            dir.store_metadata_position(MetadataPosition {
+                leadership: 1,
+                index: MetadataOffset(5),
+            });
+            dir.promise(has_promised.into()).unwrap();
+            let epoch = BrokerEpoch(MetadataOffset(9).in_next_timeline().0.try_into().unwrap());
+            dir.registered("c", epoch, true).unwrap();
+            log.mutate(Mutation::TruncateTo(0)).unwrap();
+            assert_eq!(dir.kept_logs().is_none(), has_promised);
+        }
+    }
+
+    #[test]
+    fn a_log_with_records_of_a_later_epoch_saves_nothing() {
+        let (dir, log) = open(&FaultStorage::default(), false);
+        append(&log);
+        dir.archive_strays(&[], &[]).unwrap();
+        append_in(&log, LeaderEpoch(1));
+        log.mutate(Mutation::TruncateTo(0)).unwrap();
+        assert_eq!(dir.kept_logs(), None);
+    }
 
     #[test]
     fn dropped_records_are_saved_only_after_a_loss_of_metadata() {

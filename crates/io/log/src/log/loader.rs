@@ -26,6 +26,7 @@ use crate::partition_dirs::check_owner;
 use crate::producers::encode_snapshot;
 use crate::segment::{LogPosition, Segment, SegmentFile, offset_of_name, snapshot_path};
 use crate::storage::read_file;
+use crate::trash::destruction::destroy_file;
 
 /// Opens a log's files, like Kafka's `LogLoader`.
 pub(super) struct LogLoader<'a> {
@@ -45,7 +46,7 @@ impl LogLoader<'_> {
         state.partition_dir.is_durable = entry.is_some();
         state.snapshots.offsets = snapshots;
         let (update, epochs_lost) = self.load_epoch_file(state)?;
-        let (start, bases) = self.segments_of_log(bases, entry, &update)?;
+        let (start, bases) = self.segments_of_log(state, bases, entry, &update)?;
         if let Some(reset_at) = update.reset_at {
             self.remove_snapshots(state, reset_at..)?;
         }
@@ -84,7 +85,8 @@ impl LogLoader<'_> {
             // The crash also lost records that had already been deleted. The log is empty and begins at its start
             // offset.
             for segment in state.segments.drain(..) {
-                self.files.remove_segment_files(segment.base_offset)?;
+                let entry = self.files.start_entry(&(segment.base_offset..state.offsets.end));
+                self.files.discard_segment(entry, segment.base_offset)?;
             }
             state.partition_dir.names.record();
             state.end_at(LogPosition::start_of(state.offsets.start));
@@ -249,7 +251,9 @@ impl LogLoader<'_> {
         }
         let is_leftover = |name: &str| is_deleted_file(name) || is_segment_copy(name);
         for entry in entries.iter().filter(|entry| is_leftover(&entry.name)) {
-            self.files.remove(&self.files.path.join(&entry.name))?;
+            let path = self.files.path.join(&entry.name);
+            destroy_file(&*self.files.dir.storage, &path)
+                .map_err(|error| LogError::io("remove", &path, error))?;
         }
         let offsets = |suffix: &str| {
             let mut offsets: Vec<_> = entries
@@ -266,6 +270,7 @@ impl LogLoader<'_> {
     /// [restart](crate::Mutation::RestartAt) or a new log start had not removed yet when the process crashed.
     fn segments_of_log(
         &self,
+        state: &LogState,
         mut bases: Vec<Offset>,
         entry: Option<&CheckpointEntry>,
         update: &EpochFileUpdate,
@@ -288,10 +293,22 @@ impl LogLoader<'_> {
                 if is_begun || is_flushed { at } else { bases.len() }
             }
         };
+        self.discard_restarted(
+            state,
+            &Vec::from_iter(bases.drain(..kept)),
+            checkpointed.unwrap_or(0),
+        )?;
+        self.record_new_start(
+            state,
+            &bases,
+            update.reset_at.or(checkpointed).unwrap_or(0)..start,
+        );
         let below = bases.partition_point(|base| *base <= start).saturating_sub(1);
-        for base in bases.drain(..kept.max(below)) {
-            self.files.remove_segment_files(base)?;
+        for (base, end) in bases.iter().zip(bases.iter().skip(1)).take(below) {
+            self.files
+                .discard_segment(self.files.start_entry(&(*base..*end)), *base)?;
         }
+        bases.drain(..below);
         Ok((start, bases))
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use strom_trash::Reason;
 use strom_types::{LeaderEpoch, Offset};
 
 use super::Mutation;
@@ -131,14 +132,18 @@ impl Log {
     /// Moves the log start, and removes the segments below it.
     pub(super) fn finish_new_start(&self, offset: Offset) -> Result<(), LogError> {
         let _io = self.io.lock();
-        let old = {
+        let (records, old) = {
             let mut state = self.opened()?;
+            let records = self
+                .files
+                .deleted(&state, Reason::StartAdvanced, state.offsets.start..offset);
             state.epochs.truncate_from_start(offset);
             state.offsets.start = offset;
             state.checkpoint_dirty = true;
             state.assert_order();
-            self.files.take_old_segments(&mut state)
+            (records, self.files.take_old_segments(&mut state))
         };
+        self.files.dir.trash.begin(&records);
         old.discard(&self.files);
         Ok(())
     }

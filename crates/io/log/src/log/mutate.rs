@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use strom_locks::Mutex;
+use strom_trash::EntryId;
 use strom_types::Offset;
 
 use super::append_as_follower::CheckedRecords;
@@ -9,10 +11,12 @@ use super::epoch_file::StagedEpochFile;
 use super::segment_copy::SegmentCopy;
 use super::shared::mutations::MutationRequest;
 use super::shared::sync_set::SyncSet;
-use super::{Log, LogState, Mutation};
+use super::{Log, LogFiles, LogState, Mutation};
 use crate::error::LogError;
 use crate::segment::{LogPosition, Segment, SegmentFile, snapshot_path};
 use crate::storage::StorageFile;
+use crate::trash::DeletedRecords;
+use crate::trash::destruction::destroy_tail;
 
 /// A mutation that has taken effect in memory, and what is left to do on the disk.
 pub(crate) struct MutationStep {
@@ -41,6 +45,7 @@ pub(super) type ShortenedFile = (Arc<dyn StorageFile>, LogPosition);
 
 /// Bytes and files that the log has dropped but that are still on the disk.
 pub(super) struct FileCut {
+    pub(super) records: Box<DeletedRecords>,
     pub(super) removed: Vec<Segment>,
     pub(super) snapshots: Vec<Offset>,
     pub(super) shortened: Option<ShortenedFile>,
@@ -49,24 +54,42 @@ pub(super) struct FileCut {
 }
 
 impl FileCut {
+    /// Creates the entry in the trash, and returns whether it has a copy of the shortened file's end. No lock is held.
+    fn begin_entry(&self, files: &LogFiles) -> Option<(EntryId, bool)> {
+        let (dir, entry) = (&files.dir, files.dir.trash.begin(&self.records)?);
+        let copy = |(file, end): &ShortenedFile| {
+            dir.trash
+                .copy_tail(entry, &**file, end.position, dir.disk_reserve())
+        };
+        Some((entry, self.shortened.as_ref().is_some_and(copy)))
+    }
+
     /// The caller holds the `io` lock.
-    fn apply(&mut self, log: &Log, to_sync: &mut SyncSet) -> Result<(), LogError> {
-        let files = &log.files;
+    fn apply(
+        &mut self,
+        files: &LogFiles,
+        state: &Mutex<LogState>,
+        entry: Option<(EntryId, bool)>,
+        to_sync: &mut SyncSet,
+    ) -> Result<(), LogError> {
         // Newest first, so that a crash leaves no hole.
         for segment in self.removed.iter_mut().rev() {
-            files.remove_segment(segment)?;
+            files.remove_segment(entry.map(|(id, _)| id), segment)?;
         }
         for snapshot in &self.snapshots {
             files.remove(&snapshot_path(&files.path, *snapshot))?;
         }
         if let Some((file, end)) = &self.shortened {
+            if let Some((id, true)) = entry {
+                files.dir.trash.add_tail(id, end.offset);
+            }
             files.remove(&SegmentFile::Seal.path(&files.path, end.segment_base))?;
             let failed = |error| files.io_error("truncate", end.segment_base, error);
             if let Some(copy) = &self.copy {
                 copy.replace_segment(files).map_err(failed)?;
-                log.state.lock().use_copy(copy);
+                state.lock().use_copy(copy);
             } else {
-                file.set_len(end.position).map_err(failed)?;
+                destroy_tail(&**file, end.position).map_err(failed)?;
                 to_sync.file(file.clone());
             }
         }
@@ -135,9 +158,10 @@ impl MutationStep {
         let RemainingWork::Cut(cut) = &mut self.rest else {
             return Ok(());
         };
+        let entry = cut.begin_entry(&log.files);
         let _io = log.io.lock();
         log.files.check_open(&log.state.lock())?;
-        cut.apply(log, to_sync)
+        cut.apply(&log.files, &log.state, entry, to_sync)
     }
 
     /// Ends the mutation, once everything is durable.

@@ -10,6 +10,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use strom_trash::{EntryId, Reason};
 use strom_types::Offset;
 
 use super::Log;
@@ -17,7 +18,7 @@ use super::loader::LogLoader;
 use crate::checksummed_text::{number, verified_lines, with_checksum};
 use crate::error::LogError;
 use crate::segment::{LogPosition, SEAL_BYTES_MAX, Segment, SegmentFile, offset_of_name, snapshot_path};
-use crate::storage::{DirEntry, StorageFile, read_file, write_all_at};
+use crate::storage::{DirEntry, StorageFile, read_file, resize, write_all_at};
 
 const CLEANED: &str = ".cleaned";
 const SWAP: &str = "swap";
@@ -43,6 +44,47 @@ pub(crate) struct Replacement<'a> {
     pub(crate) generation: u64,
     /// Whether transaction markers were dropped.
     pub(crate) lacks_markers: bool,
+    /// Why the sources from this base offset on enter the trash.
+    pub(crate) trashed: Option<(Reason, Offset)>,
+}
+
+/// The contents of a swap file.
+#[derive(Clone, Copy)]
+struct SwapNote {
+    /// Where the replaced segments end.
+    end: Offset,
+    /// The entry of the trash for the replaced segments from this base offset on.
+    trash: Option<(EntryId, Offset)>,
+}
+
+impl SwapNote {
+    fn entry_for(self, base: Offset) -> Option<EntryId> {
+        self.trash
+            .filter(|(_, from)| *from <= base)
+            .map(|(entry, _)| entry)
+    }
+
+    fn encode(self) -> Vec<u8> {
+        let trash = self
+            .trash
+            .map(|(entry, from)| format!("trash-entry {}\ntrash-from {from}\n", entry.0));
+        with_checksum(format!(
+            "{SWAP_VERSION_LINE}\nend {}\n{}",
+            self.end,
+            trash.unwrap_or_default()
+        ))
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut lines = verified_lines(bytes)?;
+        lines.next().filter(|line| *line == SWAP_VERSION_LINE)?;
+        Some(SwapNote {
+            end: number(lines.next(), "end")?,
+            trash: number(lines.next(), "trash-entry")
+                .map(EntryId)
+                .zip(number(lines.next(), "trash-from")),
+        })
+    }
 }
 
 impl Replacement<'_> {
@@ -83,13 +125,18 @@ impl SegmentReplacer<'_> {
                 return Ok(false);
             }
         }
+        let trash = new.trashed.and_then(|(reason, from)| {
+            let offsets = from.max(self.log.log_start_offset())..last.end;
+            let records = self.log.files.deleted(&self.log.state.lock(), reason, offsets);
+            Some((self.log.files.dir.trash.begin(&records)?, from))
+        });
+        let swap = SwapNote { end: last.end, trash };
         // From here on the new segment is valid. If a crash leaves the swap file incomplete, the new segment is not
         // valid.
-        let bytes = with_checksum(format!("{SWAP_VERSION_LINE}\nend {}\n", last.end));
-        write_all_at(&*file, &bytes, 0).map_err(|error| LogError::io("write", &note, error))?;
+        write_all_at(&*file, &swap.encode(), 0).map_err(|error| LogError::io("write", &note, error))?;
         let synced = file.sync_data();
         synced.map_err(|error| self.log.files.dir.fail_with(LogError::io("sync", &note, error)))?;
-        let removed = self.put_in_place(new)?;
+        let removed = self.put_in_place(new, swap)?;
         self.log.files.sync_dir()?;
         {
             let _io = self.log.io.lock();
@@ -127,10 +174,11 @@ impl SegmentReplacer<'_> {
     }
 
     /// Moves the new segment's files to their final names. Returns the old segments.
-    fn put_in_place(&self, new: Replacement<'_>) -> Result<Vec<Segment>, LogError> {
+    fn put_in_place(&self, new: Replacement<'_>, swap: SwapNote) -> Result<Vec<Segment>, LogError> {
         let _io = self.log.io.lock();
         let base = new.segment.base_offset;
-        let end = new.sources.last().map_or(base, |last| last.end);
+        let end = swap.end;
+        let files = &self.log.files;
         let has_txn_index = new.has_txn_index();
         let (mut removed, snapshots) = {
             let mut state = self.log.state.lock();
@@ -144,6 +192,10 @@ impl SegmentReplacer<'_> {
                 let file = self.log.files.segment_file(segment).ok();
                 segment.file = file;
             }
+            files
+                .dir
+                .trash
+                .take_segment(swap.entry_for(base), &files.path, base);
             for kind in SegmentFile::ALL {
                 if kind != SegmentFile::TxnIndex || has_txn_index {
                     let to = kind.path(&self.log.files.path, base);
@@ -175,9 +227,8 @@ impl SegmentReplacer<'_> {
             (removed, snapshots)
         };
         for segment in removed.iter_mut().skip(1) {
-            self.log
-                .files
-                .remove_segment(segment)
+            files
+                .remove_segment(swap.entry_for(segment.base_offset), segment)
                 .map_err(|error| self.log.files.dir.fail_with(error))?;
         }
         for snapshot in snapshots {
@@ -203,7 +254,7 @@ impl SegmentReplacer<'_> {
         let _io = self.log.io.lock();
         self.log.files.check_open(&self.log.state.lock())?;
         let file = self.log.files.dir.storage.open(path, true);
-        let file = file.and_then(|file| file.set_len(0).map(|()| file));
+        let file = file.and_then(|file| resize(&*file, path, 0).map(|()| file));
         file.map_err(|error| LogError::io("create", path, error))
     }
 
@@ -244,8 +295,8 @@ impl LogLoader<'_> {
             let path = swap_path(&self.files.path, base);
             let note = read_file(&*self.files.dir.storage, &path, SEAL_BYTES_MAX);
             let note = note.map_err(|error| LogError::io("read", &path, error))?;
-            match note.as_deref().and_then(decode_swap) {
-                Some(end) => self.finish_swap(entries, base, end)?,
+            match note.as_deref().and_then(SwapNote::decode) {
+                Some(swap) => self.finish_swap(entries, base, swap)?,
                 None => self.files.remove(&path)?,
             }
         }
@@ -255,12 +306,18 @@ impl LogLoader<'_> {
         Ok(true)
     }
 
-    fn finish_swap(&self, entries: &[DirEntry], base: Offset, end: Offset) -> Result<(), LogError> {
+    fn finish_swap(&self, entries: &[DirEntry], base: Offset, swap: SwapNote) -> Result<(), LogError> {
         tracing::info!(partition = %self.files.id, segment = base, "finishing the replacement of compacted segments");
         for kind in SegmentFile::ALL {
             let to = kind.path(&self.files.path, base);
             let from = cleaned(&to);
             if entries.iter().any(|entry| from.ends_with(&entry.name)) {
+                if kind == SegmentFile::Log {
+                    self.files
+                        .dir
+                        .trash
+                        .take_segment(swap.entry_for(base), &self.files.path, base);
+                }
                 let renamed = self.files.dir.storage.rename(&from, &to);
                 renamed.map_err(|error| LogError::io("replace", &to, error))?;
             }
@@ -269,10 +326,10 @@ impl LogLoader<'_> {
             let offsets = entries
                 .iter()
                 .filter_map(move |entry| offset_of_name(&entry.name, suffix));
-            offsets.filter(move |offset| (base + 1..end).contains(offset))
+            offsets.filter(move |offset| (base + 1..swap.end).contains(offset))
         };
         for old in inside("log") {
-            self.files.remove_segment_files(old)?;
+            self.files.discard_segment(swap.entry_for(old), old)?;
         }
         for snapshot in inside("snapshot") {
             self.files.remove(&snapshot_path(&self.files.path, snapshot))?;
@@ -295,10 +352,4 @@ fn cleaned(path: &Path) -> PathBuf {
 
 fn swap_path(dir: &Path, base: Offset) -> PathBuf {
     dir.join(format!("{base:020}.{SWAP}"))
-}
-
-/// The offset at which the replaced segments end.
-fn decode_swap(bytes: &[u8]) -> Option<Offset> {
-    let mut lines = verified_lines(bytes)?;
-    (lines.next()? == SWAP_VERSION_LINE).then(|| number(lines.next(), "end"))?
 }

@@ -15,6 +15,8 @@ use crate::segment::{NewestTimestamp, Segment, SegmentFile, snapshot_path};
 /// Files that no longer belong to the log and can be deleted.
 pub(crate) struct OldFiles {
     segments: Vec<Segment>,
+    /// Where the last of them ends.
+    end: Offset,
     snapshots: Vec<Offset>,
     /// `file.delete.delay.ms`.
     delete_delay_ms: i64,
@@ -24,8 +26,14 @@ impl OldFiles {
     /// Deletes the files. Called without the `state` lock, since it takes time. If a file
     /// cannot be deleted, it is deleted when the log is next opened.
     pub(super) fn discard(self, files: &LogFiles) {
-        for segment in &self.segments {
-            if let Err(error) = self.discard_segment(files, segment.base_offset) {
+        let ends = self
+            .segments
+            .iter()
+            .skip(1)
+            .map(|next| next.base_offset)
+            .chain([self.end]);
+        for (segment, end) in self.segments.iter().zip(ends) {
+            if let Err(error) = self.discard_segment(files, segment.base_offset, end) {
                 tracing::warn!(partition = %files.id, %error, "cannot delete a segment below the log start; the next start will");
             }
         }
@@ -36,16 +44,19 @@ impl OldFiles {
         }
     }
 
-    /// Renames the `.log` file, which is deleted after `file.delete.delay.ms`. The other files are deleted at once,
-    /// since they can be rebuilt from it.
-    fn discard_segment(&self, files: &LogFiles, base_offset: Offset) -> Result<(), LogError> {
+    /// Moves the `.log` file to the trash, or renames it and deletes it after `file.delete.delay.ms`. The other files are
+    /// deleted at once, since they can be rebuilt from it.
+    fn discard_segment(&self, files: &LogFiles, base_offset: Offset, end: Offset) -> Result<(), LogError> {
+        if let Some(entry) = files.start_entry(&(base_offset..end)) {
+            return files.discard_segment(Some(entry), base_offset);
+        }
         let path = SegmentFile::Log.path(&files.path, base_offset);
         files
             .dir
             .deleted_segments
             .take(&*files.dir.storage, &path, self.delete_delay_ms)
             .map_err(|error| LogError::io("rename", &path, error))?;
-        files.remove_segment_files(base_offset)
+        files.discard_segment(None, base_offset)
     }
 }
 
@@ -211,6 +222,7 @@ impl LogFiles {
         let snapshots = state.snapshots.offsets.extract_if(.., is_old).collect();
         OldFiles {
             segments,
+            end: start,
             snapshots,
             delete_delay_ms: state.config.file_delete_delay_ms,
         }

@@ -9,7 +9,7 @@ use crate::aborted;
 use crate::error::LogError;
 use crate::producers::encode_snapshot;
 use crate::segment::{NewestTimestamp, Seal, SegmentFile, snapshot_path};
-use crate::storage::{replace_file, write_all_at};
+use crate::storage::{free_preallocation, replace_file, resize, write_all_at};
 
 /// Writes index files. The caller holds the `io` lock.
 pub(super) struct SegmentSealer<'a> {
@@ -116,16 +116,12 @@ impl SegmentSealer<'_> {
             (offsets, times, (index.offsets_persisted, index.times_persisted))
         };
         let place = |kind, bytes: &[u8], at: usize| -> io::Result<()> {
-            let file = self
-                .log
-                .files
-                .dir
-                .storage
-                .open(&SegmentFile::path(kind, &self.log.files.path, segment_base), true)?;
+            let path = SegmentFile::path(kind, &self.log.files.path, segment_base);
+            let file = self.log.files.dir.storage.open(&path, true)?;
             let at = at as u64;
             // Cuts off what an earlier segment with this name may have left.
             if file.size()? != at {
-                file.set_len(at)?;
+                resize(&*file, &path, at)?;
             }
             write_all_at(&*file, bytes, at)
         };
@@ -169,7 +165,7 @@ impl SegmentSealer<'_> {
             .open(&path, true)
             .and_then(|file| {
                 let at = (at * aborted::ENTRY_LEN) as u64;
-                file.set_len(at)?;
+                resize(&*file, &path, at)?;
                 write_all_at(&*file, &bytes, at).map(|()| file)
             })
             .map_err(|error| LogError::io("write", &path, error))?;
@@ -196,8 +192,7 @@ impl SegmentSealer<'_> {
         if let Ok(file) = self.log.files.dir.storage.open(&path, false)
             && file.size().is_ok_and(|found| found == size)
         {
-            // The file keeps its length. Only the space behind it is freed.
-            let _ = file.set_len(size);
+            let _ = free_preallocation(&*file);
         }
     }
 }

@@ -1,17 +1,15 @@
 //! The part of a segment that a truncation keeps, in a new file. It replaces a file whose end may have been lent.
 
 use std::io;
-use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::LogFiles;
 use crate::error::LogError;
 use crate::segment::{LogPosition, SegmentFile};
-use crate::storage::{Storage, StorageFile, remove_file_if_exists, write_all_at};
+use crate::storage::{Storage, StorageFile, copy_range, remove_file_if_exists, resize};
 
 const EXTENSION: &str = "truncated";
-const STEP_BYTES: usize = 1 << 20;
 
 pub(super) fn is_segment_copy(name: &str) -> bool {
     name.rsplit_once('.')
@@ -23,19 +21,6 @@ pub(super) fn check_room(files: &LogFiles, bytes: u64) -> io::Result<()> {
     let available = files.dir.storage.available_bytes()?;
     if available.saturating_sub(files.dir.disk_reserve()) < bytes {
         return Err(rustix::io::Errno::NOSPC.into());
-    }
-    Ok(())
-}
-
-/// Copies a range of `from` to the start of `to`.
-pub(super) fn copy_range(from: &dyn StorageFile, range: Range<u64>, to: &dyn StorageFile) -> io::Result<()> {
-    for position in (range.start..range.end).step_by(STEP_BYTES) {
-        let left = usize::try_from(range.end - position).unwrap_or(usize::MAX);
-        let bytes = from.read_at(position, left.min(STEP_BYTES))?;
-        if bytes.len() < left.min(STEP_BYTES) {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        write_all_at(to, &bytes, position - range.start)?;
     }
     Ok(())
 }
@@ -73,7 +58,7 @@ impl SegmentCopy {
     }
 
     fn fill_from(&self, segment: &dyn StorageFile) -> io::Result<()> {
-        self.file.set_len(0)?;
+        resize(&*self.file, &self.path, 0)?;
         copy_range(segment, 0..self.end.position, &*self.file)?;
         // Nothing has checked the copied batches.
         self.file.drop_from_page_cache(0..self.end.position);

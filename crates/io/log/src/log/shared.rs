@@ -8,6 +8,7 @@ pub(crate) mod kept_epochs;
 pub(crate) mod mutations;
 mod open_files;
 mod recent_pages;
+mod reclaiming_file;
 mod retrying_storage;
 pub(crate) mod sync_set;
 mod tail_cache;
@@ -20,7 +21,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use strom_locks::Mutex;
-use strom_types::TopicIdPartition;
+use strom_types::{DirectoryIndex, TopicIdPartition};
 
 use super::listener::LogListener;
 use crate::config::{LogDirConfig, disk_reserve};
@@ -29,6 +30,7 @@ use crate::error::{AppendError, LogError};
 use crate::format::oldest_segments::{OldestSegment, OldestSegments};
 use crate::log::Log;
 use crate::storage::Storage;
+use crate::trash::Trash;
 use crate::wal::Wal;
 use append_priority::AppendPriority;
 use deleted_segments::DeletedSegments;
@@ -51,6 +53,7 @@ pub(crate) struct StoredDirState {
     pub(crate) checkpoint_lost: bool,
     pub(crate) durable_offsets: DurableOffsetMarks,
     pub(crate) journal: EpochJournal,
+    pub(crate) index: DirectoryIndex,
 }
 
 pub(crate) struct DirShared {
@@ -72,6 +75,7 @@ pub(crate) struct DirShared {
     pub(crate) recent_pages: RecentPages,
     pub(crate) durable_offsets: DurableOffsetMarks,
     pub(crate) deleted_segments: DeletedSegments,
+    pub(crate) trash: Arc<Trash>,
     oldest_segments: OldestSegments,
     closing: AtomicBool,
     root_dirty: AtomicBool,
@@ -168,7 +172,21 @@ impl DirShared {
         found: StoredDirState,
     ) -> Self {
         let files = Arc::new(OpenFiles::new(config.open_files_idle_max, config.open_files_max));
-        let storage: Arc<dyn Storage> = Arc::new(RetryingStorage::new(storage, files.clone()));
+        let of_trash = Arc::new(RetryingStorage::new(storage.clone(), files.clone(), None));
+        let trash = Arc::new(Trash::open(of_trash, &path, found.index));
+        let reserve = disk_reserve(
+            config.disk_reserve_bytes,
+            storage.total_bytes().unwrap_or(u64::MAX),
+        );
+        if storage
+            .available_bytes()
+            .is_ok_and(|available| available / 2 <= reserve)
+        {
+            // The first appends need the trash's space, so this cannot wait for the background.
+            trash.measure();
+        }
+        let storage: Arc<dyn Storage> =
+            Arc::new(RetryingStorage::new(storage, files.clone(), Some(trash.clone())));
         let wal = Wal::new(
             &path,
             storage.clone(),
@@ -203,6 +221,7 @@ impl DirShared {
             config,
             durable_offsets: found.durable_offsets,
             deleted_segments: DeletedSegments::default(),
+            trash,
             oldest_segments: OldestSegments::default(),
             closing: AtomicBool::new(false),
             root_dirty: AtomicBool::new(false),

@@ -100,6 +100,7 @@ impl Truncation<'_> {
             }
         };
         let is_in_wal = file.is_some() && self.files.dir.wal.counts(state.wal_seq);
+        let records = Box::new(self.files.truncated(state, end.offset));
         // From here on, only the disk can fail.
         self.files.dir.durable_offsets.lower(self.files.id, end.offset);
         state.epochs = epochs;
@@ -114,6 +115,7 @@ impl Truncation<'_> {
         let rest = file.map_or(RemainingWork::Nothing, |file| {
             state.is_cut_pending = true;
             RemainingWork::Cut(FileCut {
+                records,
                 removed,
                 snapshots: Vec::new(),
                 shortened: Some((file, end)),
@@ -197,12 +199,14 @@ impl Truncation<'_> {
         };
         self.files.dir.durable_offsets.lower(self.files.id, offset);
         let is_in_wal = self.files.dir.wal.counts(state.wal_seq);
+        let records = Box::new(self.files.truncated(state, 0));
         let (dropped, removed) = state.start_over(offset);
         self.files.dir.release(dropped);
         let snapshots = std::mem::take(&mut state.snapshots.offsets);
         let rest = if state.partition_dir.exists {
             state.is_cut_pending = true;
             RemainingWork::Cut(FileCut {
+                records,
                 removed,
                 snapshots,
                 shortened: None,

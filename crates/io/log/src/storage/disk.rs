@@ -235,6 +235,12 @@ impl Storage for DiskStorage {
         Ok(stat.f_blocks.saturating_mul(stat.f_frsize))
     }
 
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        let stat = rustix::fs::fstatvfs(&self.root)?;
+        let used = stat.f_blocks.saturating_sub(stat.f_bfree);
+        Ok(used.saturating_add(stat.f_bavail).saturating_mul(stat.f_frsize))
+    }
+
     fn try_lock(&self, path: &Path) -> io::Result<Option<StorageLock>> {
         let file = OpenOptions::new()
             .write(true)

@@ -21,7 +21,7 @@ const BLOCK_BYTES: usize = 4096;
 /// A file of whole blocks of 4,096 bytes that can only be written.
 pub trait DurableFile: Send + Sync + fmt::Debug {
     /// Writes all chunks one after the other from `offset`, which must be the start of a block. The rest of the last
-    /// block may be filled with zeros. After an error the contents of these blocks are unknown.
+    /// block is filled with zeros. After an error the contents of these blocks are unknown.
     fn write_durably(&self, chunks: &[Bytes], offset: u64) -> io::Result<()>;
 }
 
@@ -31,7 +31,10 @@ pub(super) struct SyncAfterWrite(pub(super) Arc<dyn StorageFile>);
 
 impl DurableFile for SyncAfterWrite {
     fn write_durably(&self, chunks: &[Bytes], offset: u64) -> io::Result<()> {
-        write_chunks_at(|chunks, at| self.0.write_at(chunks, at), chunks, offset)?;
+        let len: usize = chunks.iter().map(Bytes::len).sum();
+        let mut padded = chunks.to_vec();
+        padded.push(Bytes::from(vec![0; len.next_multiple_of(BLOCK_BYTES) - len]));
+        write_chunks_at(|chunks, at| self.0.write_at(chunks, at), &padded, offset)?;
         self.0.sync_data()
     }
 }

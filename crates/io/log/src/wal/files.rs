@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{SUFFIX, Wal};
 use crate::error::LogError;
-use crate::storage::{DurableFile, write_all_at};
+use crate::storage::{DurableFile, remove_file_if_exists, write_all_at};
 
 /// A file is created if the disk has space for this many. For the second file, space for two is enough, because the
 /// first one cannot be reused without it.
@@ -65,7 +65,7 @@ impl<L> Wal<L> {
         };
         make().map_err(|error| {
             // An incomplete file would only take up space.
-            let _ = self.storage.remove_file(&path);
+            let _ = remove_file_if_exists(&*self.storage, &path);
             LogError::io("write", &self.dir, error)
         })
     }

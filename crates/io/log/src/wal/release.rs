@@ -14,6 +14,8 @@ const WRITE_EVERY_BYTES: u64 = 1 << 20;
 /// What has to be synced before entries can be released.
 pub(crate) struct Release<L> {
     pub(super) bound: u64,
+    /// Where the last entry below that bound ends in its file.
+    pub(super) position: u64,
     /// [`State::reserved_bytes`](super::state::State::reserved_bytes) at that bound.
     pub(super) reserved_bytes: u64,
     /// Bytes of the entries since the previous release.

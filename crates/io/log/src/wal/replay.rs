@@ -18,7 +18,7 @@ use crate::format::leader_epoch_checkpoint::{EPOCH_FILE, EPOCH_FILE_BYTES_MAX, L
 use crate::format::log_checkpoint::Checkpoint;
 use crate::partition_dirs::{self, TRASH_SUFFIX};
 use crate::segment::SegmentFile;
-use crate::storage::{Storage, StorageFile, read_file, write_all_at};
+use crate::storage::{Storage, StorageFile, read_file, remove_dir_if_exists, resize, write_all_at};
 
 /// An entry on the disk, with the position of its parts' bytes and its end.
 struct FoundEntry {
@@ -30,6 +30,7 @@ struct FoundEntry {
 
 /// A file of the write-ahead log, and the sequence at which its entries begin.
 struct EntryFile {
+    path: PathBuf,
     file: Arc<dyn StorageFile>,
     first_seq: u64,
 }
@@ -116,13 +117,6 @@ pub(super) fn discard(storage: &dyn Storage, dir: &Path) -> Result<(), LogError>
     gone().map_err(|error| LogError::io("remove", dir, error))
 }
 
-fn remove_dir_if_exists(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
-    match storage.remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
 fn open_files(storage: &dyn Storage, dir: &Path) -> io::Result<Vec<EntryFile>> {
     let entries = match storage.list(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -131,6 +125,7 @@ fn open_files(storage: &dyn Storage, dir: &Path) -> io::Result<Vec<EntryFile>> {
     let ours = entries.into_iter().filter(|entry| entry.name.ends_with(SUFFIX));
     ours.map(|entry| {
         Ok(EntryFile {
+            path: dir.join(&entry.name),
             file: storage.open(&dir.join(&entry.name), false)?,
             first_seq: first_seq_of(&entry.name),
         })
@@ -140,9 +135,9 @@ fn open_files(storage: &dyn Storage, dir: &Path) -> io::Result<Vec<EntryFile>> {
 
 /// Cuts off the parts of files that have no valid entry. On a full disk, the segments need that space.
 fn shorten(files: &[EntryFile], found: &[FoundEntry]) -> io::Result<()> {
-    for EntryFile { file, .. } in files {
+    for EntryFile { file, path, .. } in files {
         let entries = found.iter().filter(|entry| Arc::ptr_eq(&entry.file, file));
-        file.set_len(entries.map(|entry| entry.end).max().unwrap_or(0))?;
+        resize(&**file, path, entries.map(|entry| entry.end).max().unwrap_or(0))?;
     }
     Ok(())
 }
@@ -150,7 +145,7 @@ fn shorten(files: &[EntryFile], found: &[FoundEntry]) -> io::Result<()> {
 /// Reads all entries. After a damaged one, the search continues.
 fn read_entries(files: &[EntryFile]) -> io::Result<Vec<FoundEntry>> {
     let mut found = Vec::new();
-    for EntryFile { file, first_seq } in files {
+    for EntryFile { file, first_seq, .. } in files {
         let size = usize::try_from(file.size()?).map_err(|_| io::ErrorKind::InvalidData)?;
         let bytes = file.read_at(0, size)?;
         let (mut at, mut next_seq) = (0, *first_seq);

@@ -53,6 +53,9 @@ pub(super) struct State<L> {
 pub(super) struct WalFile<L> {
     pub(super) file: Arc<dyn DurableFile>,
     pub(super) used: u64,
+    /// The entries before this position are released.
+    pub(super) released: u64,
+    pub(super) first_seq: u64,
     pub(super) last_seq: u64,
     /// The logs with bytes in the file. Some are listed several times.
     pub(super) logs: Vec<Weak<L>>,
@@ -130,6 +133,7 @@ impl<L> State<L> {
         self.release_bound = self.next_seq;
         Release {
             bound: self.next_seq,
+            position: self.files.back().map_or(0, |file| file.used),
             reserved_bytes: self.reserved_bytes,
             bytes: 0,
             logs: Vec::new(),
@@ -179,6 +183,8 @@ impl<L> State<L> {
             let next = self.free.pop_front().map(|file| WalFile {
                 file,
                 used: 0,
+                released: 0,
+                first_seq: self.next_seq,
                 last_seq: 0,
                 logs: Vec::new(),
             });

@@ -303,11 +303,7 @@ impl LogLoader<'_> {
             bytes = segment.size.max(end.position) - end.position, what, "cutting a torn tail"
         );
         let file = self.files.segment_file(segment)?;
-        for base in later {
-            self.files.remove_segment_files(base)?;
-        }
-        file.set_len(end.position)
-            .map_err(|error| self.files.io_error("truncate", end.segment_base, error))?;
+        self.discard_tail(state, &*file, end, &later)?;
         state.partition_dir.names.record();
         Ok(())
     }

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use strom_locks::Mutex;
 
-use crate::storage::{Storage, remove_file_if_exists};
+use crate::storage::Storage;
+use crate::trash::destruction::destroy_file;
 
 const SUFFIX: &str = ".deleted";
 
@@ -45,7 +46,7 @@ impl DeletedSegments {
         let is_due = |(due, _): &mut (Option<Instant>, PathBuf)| at_once || due.is_some_and(|due| due <= now);
         let due: Vec<_> = self.waiting.lock().extract_if(.., is_due).collect();
         for (_, path) in due {
-            if let Err(error) = remove_file_if_exists(storage, &path) {
+            if let Err(error) = destroy_file(storage, &path) {
                 tracing::warn!(path = %path.display(), %error, "cannot delete the file of a removed segment");
             }
         }

@@ -1,4 +1,5 @@
-//! Storage for a directory that can run out of file handles: it closes idle segment files and tries again.
+//! Storage for a directory that can run out of file handles or space. It closes idle segment files, or evicts from the trash,
+//! and tries again.
 
 use std::io;
 use std::path::Path;
@@ -6,20 +7,46 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::open_files::OpenFiles;
+use super::reclaiming_file::ReclaimingFile;
 use crate::error::is_out_of_handles;
 use crate::storage::{
     DirEntry, DurableFile, Storage, StorageFile, StorageLock, UncachedFile, remove_file_if_exists,
 };
+use crate::trash::Trash;
 
 #[derive(Debug)]
 pub(crate) struct RetryingStorage {
     storage: Arc<dyn Storage>,
     files: Arc<OpenFiles>,
+    /// `None` in the trash's own storage.
+    trash: Option<Arc<Trash>>,
 }
 
 impl RetryingStorage {
-    pub(crate) fn new(storage: Arc<dyn Storage>, files: Arc<OpenFiles>) -> Self {
-        RetryingStorage { storage, files }
+    pub(crate) fn new(storage: Arc<dyn Storage>, files: Arc<OpenFiles>, trash: Option<Arc<Trash>>) -> Self {
+        RetryingStorage {
+            storage,
+            files,
+            trash,
+        }
+    }
+
+    fn with_space<T>(&self, act: impl Fn() -> io::Result<T>) -> io::Result<T> {
+        match &self.trash {
+            Some(trash) => trash.with_space(act),
+            None => act(),
+        }
+    }
+
+    fn open_with(
+        &self,
+        open: impl Fn(&dyn Storage) -> io::Result<Arc<dyn StorageFile>>,
+    ) -> io::Result<Arc<dyn StorageFile>> {
+        let file = self.with_space(|| self.with_handle(&open))?;
+        match self.trash.clone() {
+            Some(trash) => Ok(Arc::new(ReclaimingFile { file, trash })),
+            None => Ok(file),
+        }
     }
 
     fn with_handle<T>(&self, act: impl Fn(&dyn Storage) -> io::Result<T>) -> io::Result<T> {
@@ -32,11 +59,11 @@ impl RetryingStorage {
 
 impl Storage for RetryingStorage {
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn StorageFile>> {
-        self.with_handle(|storage| storage.open(path, create))
+        self.open_with(|storage| storage.open(path, create))
     }
 
     fn create_private(&self, path: &Path) -> io::Result<Arc<dyn StorageFile>> {
-        self.with_handle(|storage| {
+        self.open_with(|storage| {
             // The first attempt may have created it.
             remove_file_if_exists(storage, path)?;
             storage.create_private(path)
@@ -56,11 +83,11 @@ impl Storage for RetryingStorage {
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.storage.create_dir(path)
+        self.with_space(|| self.storage.create_dir(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.storage.rename(from, to)
+        self.with_space(|| self.storage.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -99,8 +126,14 @@ impl Storage for RetryingStorage {
         self.storage.found_synced();
     }
 
+    /// The trash counts as free, because every write can take its space.
     fn available_bytes(&self) -> io::Result<u64> {
-        self.storage.available_bytes()
+        let trash = self.trash.as_ref().map_or(0, |trash| trash.bytes());
+        Ok(self.storage.available_bytes()?.saturating_add(trash))
+    }
+
+    fn capacity_bytes(&self) -> io::Result<u64> {
+        self.storage.capacity_bytes()
     }
 
     fn total_bytes(&self) -> io::Result<u64> {

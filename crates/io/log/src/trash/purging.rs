@@ -1,0 +1,228 @@
+//! The trash's part in a purge: it remembers the purge, and removes its records from the entries. `dir/purging.rs` removes
+//! them from all other files.
+
+use std::collections::HashSet;
+use std::io;
+
+use bytes::Bytes;
+use strom_records::{Batch, MAX_DECOMPRESSED_BYTES, RetainedRecords, retain_records, without_records};
+use strom_trash::purges::PurgeScope;
+use strom_trash::{EntryId, TrashEntry};
+use strom_types::{Offset, TopicIdPartition};
+
+use super::destruction::destroy_dir;
+use super::reading::{READ_BYTES, next_batch};
+use super::{Trash, TrashState, list_if_exists, names, unix_ms};
+use crate::batch_reader::BatchReader;
+use crate::segment::SegmentFile;
+use crate::storage::{DirEntry, write_all_at};
+
+/// Number of finished purges that are remembered although the metadata lacks them. Older metadata may have them.
+const PAST_PURGES_MAX: usize = 1_000;
+/// The delete horizon for tombstones that have none. Their first compaction replaces it.
+const HORIZON_MS: i64 = 86_400_000;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PurgeProgress {
+    pub(crate) scope: PurgeScope,
+    is_done: bool,
+    /// `is_done` on the disk.
+    stored: Option<bool>,
+    /// How often more records have appeared. An attempt that began earlier has missed them.
+    pub(crate) repeats: u64,
+}
+
+impl PurgeProgress {
+    pub(super) fn new(scope: PurgeScope, stored: Option<bool>) -> Self {
+        PurgeProgress {
+            scope,
+            is_done: stored == Some(true),
+            stored,
+            repeats: 0,
+        }
+    }
+
+    pub(super) fn repeat(&mut self) {
+        self.is_done = false;
+        self.repeats += 1;
+    }
+}
+
+impl TrashState {
+    pub(super) fn pending_scopes(&self) -> Vec<PurgeScope> {
+        self.purges
+            .values()
+            .filter(|purge| !purge.is_done)
+            .map(|purge| purge.scope)
+            .collect()
+    }
+
+    fn forget_past_purges(&mut self) {
+        let Some(policy) = &self.policy else { return };
+        let current: HashSet<_> = policy.purges.scopes(EntryId(0)).map(|scope| scope.id).collect();
+        let is_past = |purge: &&PurgeProgress| purge.is_done && !current.contains(&purge.scope.id);
+        let mut past: Vec<_> = self
+            .purges
+            .values()
+            .filter(is_past)
+            .map(|purge| purge.scope)
+            .collect();
+        past.sort_by_key(|scope| scope.before);
+        for scope in past.iter().rev().skip(PAST_PURGES_MAX) {
+            self.purges.remove(&scope.id);
+            self.leftovers.push(DirEntry {
+                name: names::purge(scope, true),
+                is_dir: false,
+            });
+        }
+    }
+}
+
+impl Trash {
+    pub(crate) fn unfinished_purges(&self) -> Vec<PurgeProgress> {
+        self.state
+            .lock()
+            .purges
+            .values()
+            .filter(|purge| !purge.is_done)
+            .copied()
+            .collect()
+    }
+
+    /// The directory's next sync makes this durable.
+    pub(crate) fn store_purge(&self, scope: &PurgeScope, is_done: bool) -> io::Result<()> {
+        let stored = self
+            .state
+            .lock()
+            .purges
+            .get(&scope.id)
+            .and_then(|purge| purge.stored);
+        if stored != Some(is_done) {
+            self.set_marker(
+                stored.map(|old| names::purge(scope, old)),
+                &names::purge(scope, is_done),
+            )?;
+            self.state
+                .lock()
+                .purges
+                .entry(scope.id)
+                .and_modify(|purge| purge.stored = Some(is_done));
+        }
+        Ok(())
+    }
+
+    /// Called once the removals of this attempt are durable.
+    pub(crate) fn finish_purge(&self, attempt: &PurgeProgress) -> io::Result<()> {
+        self.store_purge(&attempt.scope, true)?;
+        let mut state = self.state.lock();
+        state
+            .purges
+            .entry(attempt.scope.id)
+            .and_modify(|purge| purge.is_done = purge.repeats == attempt.repeats);
+        state.forget_past_purges();
+        Ok(())
+    }
+
+    /// Also removes folders that this process does not know.
+    pub(crate) fn remove_purged(&self, purges: &[PurgeProgress]) -> io::Result<()> {
+        let is_purged = |entry: &TrashEntry| purges.iter().any(|purge| purge.scope.removes(entry));
+        let known = Vec::from_iter(
+            self.state
+                .lock()
+                .contents
+                .all()
+                .filter(|stored| is_purged(&stored.entry))
+                .map(|stored| stored.entry.id),
+        );
+        for id in known {
+            self.remove_entry(id);
+        }
+        for found in list_if_exists(&*self.storage, &self.path)? {
+            if found.is_dir && names::parse_entry(&found.name).as_ref().is_some_and(is_purged) {
+                destroy_dir(&*self.storage, &self.path.join(found.name))?;
+            }
+        }
+        self.remove_leftovers()
+    }
+
+    /// No entry of the partition needs a record below this offset.
+    pub(crate) fn first_needed(&self, partition: TopicIdPartition) -> Offset {
+        let state = self.state.lock();
+        let starts = state
+            .contents
+            .of(partition)
+            .map(|stored| stored.entry.original_start);
+        starts.min().unwrap_or(Offset::MAX)
+    }
+
+    /// A log's first segment may have entered the trash after the purge, before its purged records were erased.
+    pub(crate) fn erase_from_later_entries(&self, scope: &PurgeScope) -> io::Result<()> {
+        self.measure();
+        let partitions = self.state.lock().contents.partitions();
+        for partition in partitions.into_iter().filter(|id| scope.covers(id.topic_id)) {
+            let floor = self.first_needed(partition);
+            let mut segments = Vec::new();
+            for stored in self.state.lock().contents.of(partition) {
+                segments.extend(
+                    stored
+                        .segments
+                        .range(..floor)
+                        .map(|(base, _)| (stored.entry.id, *base)),
+                );
+            }
+            for (id, base) in segments {
+                if let Err(error) = self.rewrite_segment(id, base, floor) {
+                    tracing::warn!(%partition, %error, "removing an entry of the trash whose purged records cannot be erased");
+                    self.remove_entry(id);
+                }
+            }
+        }
+        self.remove_leftovers()
+    }
+
+    fn rewrite_segment(&self, id: EntryId, base: Offset, floor: Offset) -> io::Result<()> {
+        let _turn = self.turn.lock();
+        let Some(folder) = self.folder_of(id) else {
+            return Ok(());
+        };
+        let path = SegmentFile::Log.path(&folder, base);
+        // The next start removes a file with this name.
+        let staged = path.with_extension("deleted");
+        let (old, new) = (
+            self.storage.open(&path, false)?,
+            self.storage.open(&staged, true)?,
+        );
+        let (mut batches, mut size) = (BatchReader::new(0..old.size()?, READ_BYTES), 0);
+        while let Some(batch) = next_batch(&mut batches, &*old)? {
+            let bytes = without_records_below(&batch, floor)?.unwrap_or(batch.bytes);
+            write_all_at(&*new, &bytes, size)?;
+            size += bytes.len() as u64;
+        }
+        new.sync_data()?;
+        self.storage.rename(&staged, &path)?;
+        self.record_segment(&mut self.state.lock(), id, base, size);
+        Ok(())
+    }
+}
+
+/// `None` if the batch does not change. Headers and markers stay, because producers and epochs are rebuilt from them.
+pub(crate) fn without_records_below(batch: &Batch, floor: Offset) -> io::Result<Option<Bytes>> {
+    let header = &batch.header;
+    if header.base_offset >= floor || header.is_control() || header.record_count == 0 {
+        return Ok(None);
+    }
+    if header.next_offset() > floor {
+        let horizon = header
+            .delete_horizon_ms()
+            .unwrap_or_else(|| unix_ms().saturating_add(HORIZON_MS));
+        let filtered = retain_records(batch, horizon, MAX_DECOMPRESSED_BYTES, |record| {
+            record.offset >= floor
+        });
+        match filtered.map_err(io::Error::other)?.retained {
+            RetainedRecords::Whole => return Ok(None),
+            RetainedRecords::Part(bytes) => return Ok(Some(bytes)),
+            RetainedRecords::Nothing => {}
+        }
+    }
+    without_records(header).map(Some).map_err(io::Error::other)
+}
