@@ -47,11 +47,7 @@ impl RecordSource for SourceDisks {
             ..Default::default()
         };
         for (dir, log_dir) in self.broker.dirs().all().iter().enumerate() {
-            let own = log_dir
-                .trash()
-                .entries()
-                .into_iter()
-                .filter(|(entry, _)| entry.partition == self.key);
+            let own = log_dir.trash().entries_of(self.key).into_iter();
             trash
                 .entries
                 .extend(own.map(|(entry, remaining_ms)| DirectoryEntry {
