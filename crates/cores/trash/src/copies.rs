@@ -179,9 +179,12 @@ impl PartitionTrash {
         let mut copy = self
             .deleted_on_disks(history, reason)
             .or_else(|| range.map(bucket_copy))?;
-        if let Some(range) = range.filter(|range| history.lacks(range.offsets.clone())) {
-            begin_in_bucket(&mut copy, range);
-            copy.bytes = copy.bytes.max(range.bytes);
+        // Holes separate the ranges.
+        let ranges = || self.bucket.iter().filter(|range| range.reason == reason);
+        if ranges().any(|range| history.lacks(range.offsets.clone())) {
+            ranges().for_each(|range| begin_in_bucket(&mut copy, range));
+            copy.bytes = copy.bytes.max(ranges().map(|range| range.bytes).sum());
+            copy.has_gaps |= ranges().count() > 1;
         }
         let source = copy.source.get_or_insert_default();
         source.end_offset = source.end_offset.max(history.stable_end());
@@ -263,8 +266,11 @@ fn bucket_copy(range: &BucketRange) -> v1::TrashCopy {
 
 fn begin_in_bucket(copy: &mut v1::TrashCopy, range: &BucketRange) {
     let source = copy.source.get_or_insert_default();
-    source.start_offset = range.offsets.start;
-    source.remote_end_offset = range.offsets.end;
+    source.start_offset = match source.remote_end_offset {
+        0 => range.offsets.start,
+        _ => range.offsets.start.min(source.start_offset),
+    };
+    source.remote_end_offset = source.remote_end_offset.max(range.offsets.end);
     source.end_offset = source.end_offset.max(range.offsets.end);
     copy.deleted_end_offset = copy.deleted_end_offset.max(range.deleted_end);
     copy.original_start_offset = copy.original_start_offset.min(range.offsets.start);

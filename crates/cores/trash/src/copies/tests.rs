@@ -140,6 +140,14 @@ fn a_deleted_tiered_topic_needs_the_bucket_and_a_disk() {
     assert_eq!(extents(&trash), [(0, 30, 30, false)]);
     trash.entries.clear();
     assert_eq!(extents(&trash), [(0, 25, 25, true)]);
+    let cuts = [0..5, 10..25].map(|offsets| BucketRange {
+        reason: Reason::StartAdvanced,
+        deleted_end: offsets.end,
+        offsets,
+        ..trash.bucket[0]
+    });
+    trash.bucket = cuts.to_vec();
+    assert_eq!(extents(&trash), [(0, 25, 25, true)], "a hole between two cuts");
 }
 
 /// A record is the epoch of the leader that wrote it.
