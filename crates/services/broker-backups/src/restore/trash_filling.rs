@@ -15,7 +15,7 @@ use super::Restores;
 use super::filling::LogFilling;
 use super::open_transactions::open_transactions;
 use super::sources::RestoreError;
-use super::trash_reader::{ReadPosition, TrashRead, TrashReader};
+use super::trash_reader::{TrashCursor, TrashRead, TrashReader};
 use super::trash_sources::SourceDisks;
 use super::trash_space::{POLL, QUIET_POLLS, wait_for_room};
 
@@ -77,7 +77,7 @@ impl<'a> TrashFilling<'a> {
         let (log, source) = (&self.filling.log, &self.reader.source);
         let extent = log.extent();
         let epoch = (extent.end > extent.start.max(source.start_offset)).then(|| log.latest_epoch());
-        let mut at = ReadPosition::new(extent.end.max(source.start_offset), epoch);
+        let mut at = TrashCursor::new(extent.end.max(source.start_offset), epoch);
         let (mut reading, mut polls, mut lacks_originals) = (self.begin_read(at), 0, false);
         while let Some(task) = reading {
             let read = join(task).await;
@@ -113,7 +113,7 @@ impl<'a> TrashFilling<'a> {
     }
 
     /// `None` at the end.
-    fn begin_read(&self, at: ReadPosition) -> Option<JoinHandle<Result<TrashRead, RestoreError>>> {
+    fn begin_read(&self, at: TrashCursor) -> Option<JoinHandle<Result<TrashRead, RestoreError>>> {
         let reader = self.reader.clone();
         (at.offset < reader.source.end_offset).then(|| spawn_blocking(move || reader.read(at)))
     }

@@ -27,7 +27,7 @@ pub(super) trait RecordSource {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct ReadPosition {
+pub(super) struct TrashCursor {
     pub(super) offset: Offset,
     /// The leader epoch of the batch that ends at `offset`, if there is one.
     epoch: Option<LeaderEpoch>,
@@ -35,9 +35,9 @@ pub(super) struct ReadPosition {
     location: Option<RecordLocation>,
 }
 
-impl ReadPosition {
+impl TrashCursor {
     pub(super) fn new(offset: Offset, epoch: Option<LeaderEpoch>) -> Self {
-        ReadPosition {
+        TrashCursor {
             offset,
             epoch,
             location: None,
@@ -51,7 +51,7 @@ pub(super) struct TrashRead {
     /// Why the offsets before `next` are lost.
     pub(super) loss: Option<&'static str>,
     pub(super) has_lost_originals: bool,
-    pub(super) next: ReadPosition,
+    pub(super) next: TrashCursor,
 }
 
 pub(super) struct TrashReader<S> {
@@ -69,7 +69,7 @@ enum CheckedBatches {
 
 impl<S: RecordSource> TrashReader<S> {
     /// `at` must be below the source's end.
-    pub(super) fn read(&self, at: ReadPosition) -> Result<TrashRead, RestoreError> {
+    pub(super) fn read(&self, at: TrashCursor) -> Result<TrashRead, RestoreError> {
         let mut trash = self.disks.snapshot();
         loop {
             let range = self.locate(&trash, at.offset);
@@ -90,21 +90,21 @@ impl<S: RecordSource> TrashReader<S> {
     fn read_range(
         &self,
         trash: &PartitionTrash,
-        at: ReadPosition,
+        at: TrashCursor,
         range: LocatedRange,
     ) -> Result<TrashRead, RestoreError> {
         let mut read = TrashRead {
             records: None,
             loss: None,
             has_lost_originals: trash.has_lost_originals(self.reason, &self.source),
-            next: ReadPosition::new(range.end, None),
+            next: TrashCursor::new(range.end, None),
         };
         match range.location {
             RecordLocation::Unstable => return Err(RestoreError::SourceBehind(at.offset)),
             RecordLocation::Missing => read.loss = Some("they have left the trash"),
             location => match self.batches(location, at.offset..range.end)? {
                 CheckedBatches::Intact(records, epoch) => {
-                    read.next = ReadPosition {
+                    read.next = TrashCursor {
                         offset: records.next_offset,
                         epoch: Some(epoch),
                         location: Some(location),
@@ -129,7 +129,7 @@ impl<S: RecordSource> TrashReader<S> {
     }
 
     /// Two logs with the same leader epoch at an offset have the same records before it.
-    fn check_history(&self, trash: &PartitionTrash, at: ReadPosition) -> Result<(), RestoreError> {
+    fn check_history(&self, trash: &PartitionTrash, at: TrashCursor) -> Result<(), RestoreError> {
         let Some(copied) = at.epoch else { return Ok(()) };
         let last = at.offset - 1;
         let location = self.locate(trash, last).location;

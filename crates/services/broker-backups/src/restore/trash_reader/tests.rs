@@ -57,7 +57,7 @@ fn reader(offsets: Range<Offset>, damaged: Offset) -> TrashReader<BatchesOfTen> 
 
 #[test]
 fn exactly_the_missing_and_damaged_offsets_are_lost() {
-    let (reader, mut at) = (reader(10..100, 40), ReadPosition::new(0, None));
+    let (reader, mut at) = (reader(10..100, 40), TrashCursor::new(0, None));
     let mut lost = Vec::new();
     while at.offset < 80 {
         let read = reader.read(at).unwrap();
@@ -71,11 +71,11 @@ fn exactly_the_missing_and_damaged_offsets_are_lost() {
 #[test]
 fn a_restore_stops_if_an_unclean_election_replaces_what_it_has_copied() {
     let mut reader = reader(0..100, -1);
-    let next = reader.read(ReadPosition::new(0, None)).unwrap().next;
+    let next = reader.read(TrashCursor::new(0, None)).unwrap().next;
     reader.disks.offsets = 0..10;
     assert!(matches!(reader.read(next), Err(RestoreError::SourceBehind(20))));
     (reader.disks.offsets, reader.disks.epoch) = (0..100, LeaderEpoch(2));
-    for at in [next, ReadPosition::new(20, Some(LeaderEpoch(1)))] {
+    for at in [next, TrashCursor::new(20, Some(LeaderEpoch(1)))] {
         assert!(matches!(reader.read(at), Err(RestoreError::SourceReplaced(19))));
     }
 }
