@@ -110,11 +110,6 @@ impl PartitionTrash {
             .iter()
             .filter(|range| range.reason == Reason::Truncated);
         copies.extend(diverged.map(bucket_copy));
-        let diverged = self
-            .bucket
-            .iter()
-            .filter(|range| range.reason == Reason::Truncated);
-        copies.extend(diverged.map(bucket_copy));
         for copy in &mut copies {
             copy.topic_id = topic_id_bytes(partition.topic_id);
             copy.topic = topic.to_owned();
@@ -137,7 +132,6 @@ impl PartitionTrash {
     /// Whether uncompacted records have left the trash since the source was chosen. Their offsets can still be read.
     pub fn has_lost_originals(&self, reason: Reason, source: &v1::TrashSource) -> bool {
         reason == Reason::Compacted
-            && source.entry_id != 0
             && source.entry_id != 0
             && self.source_entry(source).is_none()
     }
