@@ -1,5 +1,7 @@
 //! The integration tests of whole clusters in one process.
 //! They share one binary, because each binary takes time to build.
+
+#![allow(clippy::disallowed_methods, reason = "tests damage files")]
 #![allow(clippy::unwrap_used)]
 
 mod backups;

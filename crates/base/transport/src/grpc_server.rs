@@ -33,6 +33,7 @@ pub enum GrpcListener {
 
 impl GrpcListener {
     /// Binds the address. Replaces a unix socket that a killed process left behind.
+    #[expect(clippy::disallowed_methods, reason = "removes a socket")]
     pub async fn bind(endpoint: &Endpoint) -> io::Result<Self> {
         match endpoint {
             Endpoint::Tcp(address) => Ok(GrpcListener::Tcp(bind::bind(address).await?)),

@@ -3,6 +3,8 @@
 //!
 //! `cargo run --release -p strom-log --example append_bench -- DIR [many]`
 
+#![allow(clippy::disallowed_methods, reason = "removes its own files")]
+
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -3,6 +3,8 @@
 //!
 //! `cargo run --release -p strom-log --example steady_sync -- DIR [SECONDS] [RECORDS_PER_SECOND]`, records of 1 KiB.
 
+#![allow(clippy::disallowed_methods, reason = "removes its own files")]
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -2,6 +2,8 @@
 //!
 //! `cargo run -p strom-log --example sync_strategies -- DIR [SECONDS_PER_CASE]`
 
+#![allow(clippy::disallowed_methods, reason = "removes its own files")]
+
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;

@@ -4,6 +4,8 @@
 //! means on the disk. A [`LogListener`] receives events for both. `OVERVIEW.md` beside this crate's manifest describes
 //! the design.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests damage files"))]
+
 mod aborted;
 mod batch_reader;
 mod batch_search;

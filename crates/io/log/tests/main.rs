@@ -1,5 +1,7 @@
 //! The integration tests of logs and their directories.
 //! They share one binary, because each binary takes time to build.
+
+#![allow(clippy::disallowed_methods, reason = "tests damage files")]
 #![allow(clippy::unwrap_used)]
 
 mod basics;

@@ -1,5 +1,7 @@
 //! The only code that deletes objects.
 
+#![expect(clippy::disallowed_methods, reason = "each deletion has a reason")]
+
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};

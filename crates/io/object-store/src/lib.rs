@@ -1,5 +1,7 @@
 //! Objects in S3, Google Cloud Storage, Azure Blob Storage or a folder, and a disk cache for what was read from them.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests damage files"))]
+
 mod access;
 mod answers;
 mod backend;

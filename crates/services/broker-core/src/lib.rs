@@ -1,6 +1,8 @@
 //! The core of a broker: replicas and their logs, produce and fetch, replication, and the coordinators of groups and
 //! transactions. See `OVERVIEW.md`.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests damage files"))]
+
 pub mod append_backpressure;
 pub mod broker;
 pub mod broker_context;

@@ -1,6 +1,8 @@
 //! The broker service: starts `strom-broker-core` with mirrors, backups and tiered storage, and serves it over gRPC.
 //! See `OVERVIEW.md`.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests damage files"))]
+
 mod app;
 mod disk_space;
 mod error;

@@ -1,5 +1,7 @@
 //! The controller service: the state machine of the metadata quorum, the active controller, and their gRPC services.
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests damage files"))]
+
 mod active;
 mod app;
 mod balancer;

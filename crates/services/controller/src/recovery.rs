@@ -121,6 +121,7 @@ impl ControllerRecovery {
     }
 
     /// Removes the request of `strom controller recover`, which was made with this metadata.
+    #[expect(clippy::disallowed_methods, reason = "removes a request file")]
     pub fn forget_request(&self, image: &Image) {
         if let Err(error) = std::fs::remove_file(stopped::request_file(&self.0.config.data_dir, image.index))
         {

@@ -236,6 +236,7 @@ impl Cluster {
     }
 
     /// Deletes the data of a member whose process is not running.
+    #[expect(clippy::disallowed_methods, reason = "wipes the disk of a test")]
     pub fn wipe(&self, member: Member) {
         assert!(!self.process(member).is_running(), "{member:?} is running");
         let data = self.data_dir(member);

@@ -1,5 +1,7 @@
 //! Processes of a test cluster can be stopped, killed and restarted.
 
+#![allow(clippy::disallowed_methods, reason = "tests damage files")]
+
 use strom_testkit::{Cluster, Member, Wiring};
 
 const EACH: [Member; 3] = [Member::Controller(0), Member::Broker(0), Member::Gateway(0)];

@@ -17,6 +17,8 @@
 //! }
 //! ```
 
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests damage files"))]
+
 mod admin_port;
 mod args;
 mod changes;

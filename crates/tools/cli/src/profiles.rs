@@ -170,6 +170,7 @@ impl Profiles {
         self.replace(&path, &format_properties(pairs))
     }
 
+    #[expect(clippy::disallowed_methods, reason = "removes a file of the profiles")]
     pub(crate) fn remove(&self, name: &str) -> Result<(), ProfileError> {
         let path = self.existing(name)?;
         fs::remove_file(&path).map_err(file_error(&path))?;
@@ -192,6 +193,7 @@ impl Profiles {
     }
 
     /// Sets the profile that commands use by default.
+    #[expect(clippy::disallowed_methods, reason = "removes a file of the profiles")]
     pub(crate) fn select(&self, name: Option<&str>) -> Result<(), ProfileError> {
         let path = self.selection();
         match name {

@@ -1,6 +1,8 @@
 //! Removes and shortens auxiliary files: indexes, snapshots, temporary copies and the write-ahead log. Segments are refused,
 //! because they must pass through the trash.
 
+#![expect(clippy::disallowed_methods, reason = "destroys no records of a segment")]
+
 use std::io;
 use std::path::Path;
 

@@ -183,6 +183,7 @@ impl Storage for DiskStorage {
         Ok(())
     }
 
+    #[expect(clippy::disallowed_methods, reason = "implements the call")]
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         std::fs::remove_file(path)?;
         self.changes.forget_removed();
@@ -190,6 +191,7 @@ impl Storage for DiskStorage {
         Ok(())
     }
 
+    #[expect(clippy::disallowed_methods, reason = "implements the call")]
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         self.changes.forget_dir(path);
         std::fs::remove_dir_all(path)?;

@@ -142,6 +142,7 @@ impl StorageFile for DiskFile {
         Ok(i64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(i64::MAX))
     }
 
+    #[expect(clippy::disallowed_methods, reason = "implements the call")]
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.checked.lock().remove(&(len..u64::MAX));
         self.stalls.during(|| self.file().set_len(len))?;

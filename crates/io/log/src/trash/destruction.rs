@@ -1,5 +1,7 @@
 //! The only calls that destroy files with records. A file that is already gone is no error.
 
+#![expect(clippy::disallowed_methods, reason = "the trash destroys records")]
+
 use std::io;
 use std::path::Path;
 

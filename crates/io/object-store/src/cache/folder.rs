@@ -41,6 +41,7 @@ impl CacheFolder {
     }
 
     /// Creates the folder, or deletes all pieces in it. They are not synced, so after a crash they may be damaged.
+    #[expect(clippy::disallowed_methods, reason = "removes cached copies")]
     pub(super) fn empty(&self) -> io::Result<()> {
         // A missing parent is a disk that has vanished. Creating it would fill the disk below.
         if !self.path.is_dir() {
@@ -79,6 +80,7 @@ impl CacheFolder {
         self.run(move || folder.delete(&[number])).await
     }
 
+    #[expect(clippy::disallowed_methods, reason = "removes cached copies")]
     fn delete(&self, numbers: &[FileNumber]) -> io::Result<()> {
         for number in numbers {
             match fs::remove_file(self.file(*number)) {

@@ -35,6 +35,7 @@ impl DirectoryLock {
     }
 
     /// The inner error describes the process that holds the lock.
+    #[expect(clippy::disallowed_methods, reason = "empties a lock file")]
     fn try_acquire(database: &Path) -> io::Result<Result<Self, String>> {
         fs::create_dir_all(database)?;
         let mut file = OpenOptions::new()

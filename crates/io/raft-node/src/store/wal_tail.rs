@@ -92,6 +92,7 @@ pub(crate) fn repair(database: &Path) -> Result<(), StoreError> {
 }
 
 impl WalFile {
+    #[expect(clippy::disallowed_methods, reason = "the file has only metadata")]
     fn repair(self) -> Result<(), StoreError> {
         let mut left = self.data.get(..self.sound).unwrap_or_default().to_vec();
         for batch in self.behind.iter().filter(|batch| batch.whole) {

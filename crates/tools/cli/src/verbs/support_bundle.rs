@@ -98,6 +98,7 @@ impl View for BundleSummary {
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "removes an incomplete bundle")]
 pub(crate) async fn run(
     args: SupportBundleArgs,
     examiner: Option<&dyn LocalNodeExaminer>,

@@ -64,6 +64,7 @@ impl StorageFile for ReclaimingFile {
         self.file.modified_ms()
     }
 
+    #[expect(clippy::disallowed_methods, reason = "forwards the call")]
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.trash.with_space(|| self.file.set_len(len))
     }

@@ -90,10 +90,12 @@ impl Storage for RetryingStorage {
         self.with_space(|| self.storage.rename(from, to))
     }
 
+    #[expect(clippy::disallowed_methods, reason = "forwards the call")]
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         self.storage.remove_file(path)
     }
 
+    #[expect(clippy::disallowed_methods, reason = "forwards the call")]
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         self.with_handle(|storage| storage.remove_dir_all(path))
     }
