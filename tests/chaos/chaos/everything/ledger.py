@@ -87,6 +87,8 @@ class Topic:
     # When strom.backup.disable may have been set.
     left_out: list[Period] = dataclasses.field(default_factory=list)
     reconfigured_at: float = 0.0
+    # The partitions that a fault has ever moved to two replicas.
+    moved_to_two: set[int] = dataclasses.field(default_factory=set)
     records: defaultdict[int, list[Record]] = dataclasses.field(default_factory=lambda: defaultdict(list))
     deletions: defaultdict[int, list[Change]] = dataclasses.field(default_factory=lambda: defaultdict(list))
 

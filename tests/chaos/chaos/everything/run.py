@@ -166,13 +166,15 @@ class Run:
 
     def retry(self, what: str, request: Callable[[], T]) -> T:
         """Repeats a request until it succeeds."""
-        deadline = time.monotonic() + DEADLINE_S
+        deadline, errors = time.monotonic() + DEADLINE_S, Counter[str]()
         while True:
             try:
                 return request()
             except FAILURES as error:
+                errors[repr(error)] += 1
                 if time.monotonic() > deadline or self.nodes.is_destroyed:
-                    raise ScenarioFailed(f"timeout after {DEADLINE_S} s: {what} (last error: {error!r})") from error
+                    seen = f"last error: {error!r}; most frequent: {errors.most_common(3)}"
+                    raise ScenarioFailed(f"timeout after {DEADLINE_S} s: {what} ({seen})") from error
             time.sleep(0.25)
 
     def create(self, topic: Topic, source: Client | None = None, replaces: bool = False) -> Topic:

@@ -56,7 +56,10 @@ class Reassignments(Fault):
         topics += self.run.ledger.internal_topics
         for topic in self.rng.sample(topics, min(len(topics), 2)):
             count = 1 if topic.replicas == 1 else self.rng.choice([2, 3])
-            move(self.run, (topic.name, self.rng.randrange(topic.partitions)), self.rng.sample(BROKER_IDS, count))
+            partition = self.rng.randrange(topic.partitions)
+            if count == 2:
+                topic.moved_to_two.add(partition)
+            move(self.run, (topic.name, partition), self.rng.sample(BROKER_IDS, count))
 
 
 class LostDisks(Fault):

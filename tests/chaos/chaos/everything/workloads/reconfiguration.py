@@ -2,17 +2,23 @@
 
 import time
 
-from chaos.everything.client import TOPIC
+from chaos.everything.client import TOPIC, Refused
 from chaos.everything.ledger import Change, Period, Topic
 from chaos.everything.run import Workload
 from chaos.everything.workloads.topics import TIERED
 
 POLICY = "cleanup.policy"
 NO_LOCAL_RETENTION = {"local.retention.ms": "-2"}
+NOT_TIERED = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
 
 
 def is_tiered(topic: Topic) -> bool:
     return topic.config.get("remote.storage.enable") == "true"
+
+
+def lacks_spare_replica(topic: Topic, refusal: Refused) -> bool:
+    """Whether tiering must stay on because a fault has taken a partition's third replica."""
+    return any(f"needs all 2 replicas of partition {n}," in str(refusal) for n in list(topic.moved_to_two))
 
 
 class Reconfiguration(Workload):
@@ -32,11 +38,23 @@ class Reconfiguration(Workload):
     def at_most_one(self, topics: list[Topic]) -> list[Topic]:
         return self.rng.sample(topics, min(len(topics), 1))
 
-    def set(self, topic: Topic, config: dict[str, str]) -> None:
+    def set(self, topic: Topic, config: dict[str, str]) -> bool:
+        """Returns False if the cluster rightly refuses the change."""
+
+        def attempt() -> bool:
+            try:
+                self.run.client.configure(TOPIC, topic.name, dict(config))
+            except Refused as refusal:
+                if config != NOT_TIERED or not lacks_spare_replica(topic, refusal):
+                    raise
+                self.run.log(f"{topic.name} stays tiered: {refusal}")
+                return False
+            topic.config |= config
+            topic.reconfigured_at = time.time()
+            return True
+
         self.run.log(f"{topic.name} gets {config}")
-        self.run.retry(f"reconfigure {topic.name}", lambda: self.run.client.configure(TOPIC, topic.name, dict(config)))
-        topic.config |= config
-        topic.reconfigured_at = time.time()
+        return self.run.retry(f"reconfigure {topic.name}", attempt)
 
 
 class LeaveOut(Reconfiguration):
@@ -98,7 +116,11 @@ class StopTiering(Reconfiguration):
                 deletions = [Change(start) for start in self.local_starts(topic)]
                 for partition, deletion in enumerate(deletions):
                     topic.deletions[partition].append(deletion)
-                self.set(topic, {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
+                if not self.set(topic, NOT_TIERED):
+                    # A refused change excuses no missing record.
+                    for deletion in deletions:
+                        deletion.offset = 0
+                    return
                 # Another replica may have become the leader before the change.
                 for deletion, start in zip(deletions, self.local_starts(topic)):
                     deletion.offset = max(deletion.offset, start)
