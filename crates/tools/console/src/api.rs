@@ -29,6 +29,7 @@ mod summary;
 mod topics;
 mod traffic;
 mod transactions;
+mod trash;
 mod uploaded_schemas;
 mod users;
 
@@ -62,6 +63,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
         .route("/api/traffic", get(traffic::cluster))
         .route("/api/slow-requests", get(slow_requests::list))
         .route("/api/backup", get(backup::times))
+        .route("/api/trash", get(trash::list))
         .route("/api/brokers", get(brokers::list))
         .route("/api/brokers/{id}/replicas", get(brokers::replicas))
         .route(
@@ -108,6 +110,8 @@ fn topic_routes() -> Router<Arc<App>> {
         )
         .route("/api/topics/{topic}/groups", get(groups::of_topic))
         .route("/api/topics/{topic}/delete", post(topics::delete))
+        .route("/api/topics/{topic}/trash", get(trash::of_topic))
+        .route("/api/topics/{topic}/trash-retention", get(trash::retention))
         .route(
             "/api/topics/{topic}/delete-records",
             post(delete_records::delete_records),

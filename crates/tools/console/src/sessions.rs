@@ -54,6 +54,8 @@ pub(crate) struct Session {
     mirror_client: Client,
     /// For requests about the backup, which may wait for the object store.
     pub(crate) backup_client: Client,
+    /// For requests about the trash, which wait for all brokers.
+    pub(crate) trash_client: Client,
     /// For the samples of the history, which must not delay the requests of the pages.
     pub(crate) sampling_client: Arc<Client>,
     /// Whether the user may describe the cluster. False until the first overview.
@@ -102,6 +104,7 @@ impl Session {
             quorum_client: client.with_own_connections(QUORUM_TIMEOUT),
             mirror_client: client.with_own_connections(TIMEOUT),
             backup_client: client.with_own_connections(TIMEOUT),
+            trash_client: client.with_own_connections(TIMEOUT),
             sampling_client: Arc::new(client.with_own_connections(TIMEOUT)),
             may_describe: AtomicBool::new(false),
             examiner: Examiner::new(&client),

@@ -20,6 +20,7 @@ mod streams_groups;
 mod subjects;
 mod traffic;
 mod transactions;
+mod trash;
 
 #[path = "../../cli/src/tests/fake_broker.rs"]
 #[allow(dead_code)] // the CLI's tests use more of it
