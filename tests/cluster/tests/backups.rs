@@ -4,7 +4,7 @@ mod cleanup;
 mod costs;
 mod deleted_records;
 mod deleted_topics;
-mod history;
+pub(crate) mod history;
 mod refusals;
 mod restores;
 mod resumption;
@@ -119,14 +119,14 @@ async fn restore_point_with(store: &TempDir, topic: &str, end: i64) -> String {
 }
 
 /// A producer that is ready for transactions.
-fn transactional_producer(bootstrap: &str) -> librdkafka::Producer {
+pub(crate) fn transactional_producer(bootstrap: &str) -> librdkafka::Producer {
     let producer = librdkafka::producer_with(bootstrap, &[("transactional.id", "payer")]);
     producer.init_transactions(PATIENCE).unwrap();
     producer
 }
 
 /// Opens a transaction with one record in the topic's first partition.
-async fn open_transaction(producer: &librdkafka::Producer, topic: &str, value: &str) {
+pub(crate) async fn open_transaction(producer: &librdkafka::Producer, topic: &str, value: &str) {
     producer.begin_transaction().unwrap();
     let record = FutureRecord::to(topic).partition(0).key("k").payload(value);
     producer.send(record, PATIENCE).await.unwrap();

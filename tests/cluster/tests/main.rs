@@ -15,3 +15,4 @@ mod restore_points;
 mod schema_registry;
 mod share_groups;
 mod tiered_storage;
+mod trash;

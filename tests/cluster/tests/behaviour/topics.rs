@@ -97,7 +97,10 @@ async fn wait_deleted_from_disk(cluster: &Cluster, id: uuid::Uuid) {
 
 #[tokio::test]
 async fn a_deleted_topic_leaves_nothing_on_the_disk() {
-    let cluster = Cluster::builder().start().await;
+    let cluster = Cluster::builder()
+        .setting("strom.trash.retention.ms", "0")
+        .start()
+        .await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     let id = create_topic(&mut raw, "deleted", 1, &[]).await;
     produce_values(&mut raw, "deleted", 0, &["a"]).await;
@@ -110,6 +113,7 @@ async fn a_topic_deleted_while_its_broker_was_away_leaves_nothing_on_the_disk() 
     let builder = Cluster::builder().wiring(Wiring::Grpc);
     let mut cluster = builder
         .setting("log.segment.delete.delay.ms", "100")
+        .setting("strom.trash.retention.ms", "0")
         .allow_log("moved a stray log aside")
         .start()
         .await;
