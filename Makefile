@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 .PHONY: help setup setup-prebuilt run cluster image package release check lint fmt doc docs bench bench-kafka clean
-.PHONY: compat chaos chaos-deletions drill upgrade containers tutorial soak sim
+.PHONY: compat chaos chaos-deletions drill upgrade containers tutorial soak sim sim-claims
 .PHONY: test test-rust test-programs test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
 
 help: ## List the targets
@@ -70,6 +70,9 @@ test-chaos: setup-prebuilt ## Run many features at once under faults, for one sh
 SEEDS ?= 500
 sim: setup-prebuilt ## Run the deterministic simulator with SEEDS seeds (default: 500)
 	@cargo sim --seeds $(SEEDS)
+
+sim-claims: setup-prebuilt ## Check that the simulator finds all mutants that it claims to find
+	@cargo sim --claims
 
 lint: setup-prebuilt ## Check formatting, clippy, dependencies, shell scripts, Python and workflows
 	cargo fmt --all --check

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [sim SEEDS=20000, chaos, chaos-deletions, upgrade, compat, drill, containers, tutorial]
+        target: [sim SEEDS=20000, sim-claims, chaos, chaos-deletions, upgrade, compat, drill, containers, tutorial]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,5 +1,5 @@
 //! Runs seeds of the simulator: `strom-sim [--seeds N] [--first N] [--scenario NAME] [--seed N] [--trace] [--without
-//! RULE] [--mutants]`.
+//! RULE] [--mutants] [--claims]`.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -9,7 +9,7 @@ use strom_sim::report::{first_failure, replay, run_many};
 use strom_sim::{Mutant, Scenario, Settings, run};
 
 const USAGE: &str = "strom-sim [--seeds N] [--first N] [--threads N] [--seed N [--trace]] [--without RULE] [--mutants] \
-                     [--scenario plain|shares|transactions|late-end-txn|idle|backups|balancer|network]";
+                     [--claims] [--scenario plain|shares|transactions|late-end-txn|idle|backups|balancer|network]";
 
 #[derive(Default)]
 struct Arguments {
@@ -20,6 +20,7 @@ struct Arguments {
     trace: bool,
     without: Option<String>,
     mutants: bool,
+    claims: bool,
     scenario: Option<Scenario>,
 }
 
@@ -38,6 +39,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
             "--trace" => arguments.trace = true,
             "--without" => arguments.without = Some(words.next()?),
             "--mutants" => arguments.mutants = true,
+            "--claims" => arguments.claims = true,
             "--scenario" => arguments.scenario = Some(Scenario::named(&words.next()?)?),
             _ => return None,
         }
@@ -52,7 +54,12 @@ fn main() -> ExitCode {
     };
     let mut out = std::io::stdout();
     if arguments.mutants {
-        return mutants(arguments.seeds, arguments.without.as_deref());
+        let only = arguments.without.as_deref();
+        let names = Mutant::names().filter(|name| only.is_none_or(|only| only == *name));
+        return mutants(names.map(|name| (name, arguments.seeds)));
+    }
+    if arguments.claims {
+        return mutants(CLAIMS.iter().map(|claim| (claim.name, claim.seeds)));
     }
     let mutant = match arguments.without.as_deref().map(Mutant::named) {
         Some(None) => {
@@ -98,13 +105,14 @@ fn main() -> ExitCode {
     }
 }
 
-/// Searches for all mutants, or for one, and prints the first seed that finds each.
-fn mutants(seeds: u64, only: Option<&str>) -> ExitCode {
+/// Searches for each mutant within its number of seeds, and prints the first seed that finds it.
+fn mutants(searches: impl Iterator<Item = (&'static str, u64)>) -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let mut missed = false;
-    for name in Mutant::names().filter(|name| only.is_none_or(|only| only == *name)) {
+    for (name, seeds) in searches {
         let Some(mutant) = Mutant::named(name) else {
-            continue;
+            eprintln!("{name}: no such mutant");
+            return ExitCode::FAILURE;
         };
         match first_failure(mutant, seeds) {
             Some((seed, what)) => {

@@ -142,8 +142,8 @@ const fn claim(name: &'static str, seeds: u64) -> Claim {
     Claim { name, seeds }
 }
 
-/// Every `cargo test` checks the claims with at most this many seeds.
-pub const QUICK_SEEDS_MAX: u64 = 300;
+/// Every `cargo test` checks the claims with at most this many seeds. `make sim-claims` checks all.
+pub const QUICK_SEEDS_MAX: u64 = 50;
 
 pub const CLAIMS: &[Claim] = &[
     claim("truncate_by_epoch", 50),
