@@ -1,8 +1,9 @@
 //! When deleted records and orphans enter the trash, and when they leave it.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use strom_types::{MetadataOffset, WallMs};
+use strom_types::{MetadataOffset, Offset, WallMs};
 
 use crate::event::LeaderTime;
 use crate::names::SegmentId;
@@ -94,6 +95,21 @@ impl RemoteLog {
     /// Whether the objects of the purge with this index are deleted, except those that restore points need.
     pub fn has_purged(&self, purge: MetadataOffset) -> bool {
         self.part.manifest().trash.purged >= purge
+    }
+
+    /// Records that have left the trash, but share their object with records of the log or of a later cut.
+    pub fn unerased_offsets(&self) -> Option<Range<Offset>> {
+        let manifest = self.part.manifest();
+        let first = manifest.slices(0..manifest.log_start).into_iter().next()?;
+        let cuts = manifest.trash.cuts.iter().filter(|cut| !cut.is_diverged);
+        let end = cuts.map(|cut| cut.offsets.start).fold(first.offsets.end, Offset::min);
+        (first.offsets.start < end).then_some(first.offsets.start..end)
+    }
+
+    /// Whether segments that have left the log and the trash stay for restore points.
+    pub fn keeps_deleted_for_backup(&self) -> bool {
+        let manifest = self.part.manifest();
+        self.config.needed.end > 0 && manifest.retired.iter().any(|one| !manifest.trash.keeps(&one.segment))
     }
 
     pub(crate) fn is_purging(&self) -> bool {

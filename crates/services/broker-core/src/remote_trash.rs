@@ -1,6 +1,6 @@
 //! What this broker can restore from the object store, and which purges are not complete there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use futures::future::join_all;
 use strom_metadata::Image;
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
-use strom_remote_log::{Manifest, RestorableRange, topic_folder};
+use strom_remote_log::{Manifest, RemoteLog, RestorableRange, topic_folder};
 use strom_trash::Reason;
 use strom_types::{BrokerId, LeaderEpoch, MetadataOffset, Offset, TopicId, TopicIdPartition, WallMs};
 use tokio::time::{Instant, timeout_at};
@@ -22,6 +22,10 @@ use crate::remote_log::remote_mode;
 const TIME_MAX: Duration = Duration::from_secs(4);
 const REQUESTS_MAX: usize = 32;
 const PROBLEMS_MAX: usize = 10;
+const PAUSED: &str = "no objects are deleted while deletions are paused, as in safe mode. See `strom cluster doctor`";
+const KEPT_FOR_BACKUP: &str = "uploaded segments stay in the object store until all restore points from before their \
+                               deletion have expired, even with strom.backup.disable";
+const MORE_OBSTACLES: &str = "there are more such partitions";
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RemoteRange {
@@ -43,6 +47,8 @@ pub struct RemoteCopies {
     /// Why the object store may have more.
     pub problems: Vec<String>,
     pub pending_purges: Vec<u64>,
+    /// Why purged records are still in the object store. Unlike a problem, this does not concern restores.
+    pub purge_obstacles: BTreeSet<String>,
 }
 
 /// A partition of a deleted topic that may have objects.
@@ -87,10 +93,17 @@ pub async fn remote_copies(broker: &Broker, image: &Image, topic: Option<&str>) 
             copies.add_deleted(one, manifest, now);
         }
     }
-    for id in purged_topics(broker, image, topic) {
-        if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
+    let usage = broker.partitions().backup_use(image);
+    for id in purged_topics(image, topic) {
+        let is_needed = broker.context().backup_needs().read().include_removed(id, usage);
+        if is_needed {
+            copies.purge_obstacles.insert(KEPT_FOR_BACKUP.to_owned());
+        } else if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
             copies.pending_purges.extend(purges_of(image, id).map(|purge| purge.id));
         }
+    }
+    if !copies.pending_purges.is_empty() && broker.context().expiry_clock().holds_all() {
+        copies.purge_obstacles.insert(PAUSED.to_owned());
     }
     copies.pending_purges.sort_unstable();
     copies.pending_purges.dedup();
@@ -114,14 +127,34 @@ impl RemoteCopies {
                 self.pending_purges.push(purge.id);
             }
         }
+        let name = image.topic(key.topic_id).map_or("", |topic| &*topic.name);
+        if purges_of(image, key.topic_id).next().is_some() {
+            remote.led(|log| self.add_obstacles(name, key, log));
+        }
         let local_start = partition.log().log_start_offset();
         match remote.led(|log| log.trashed_ranges(local_start)) {
             Some(ranges) => self.add_ranges(key, ranges, Reason::StartAdvanced, now),
-            None => {
-                let name = image.topic(key.topic_id).map_or("", |topic| &*topic.name);
-                self.add_problem(name, key, "no leader has read its manifest");
-            }
+            None => self.add_problem(name, key, "no leader has read its manifest"),
         }
+    }
+
+    fn add_obstacles(&mut self, topic: &str, key: TopicIdPartition, log: &RemoteLog) {
+        if log.keeps_deleted_for_backup() {
+            self.purge_obstacles.insert(KEPT_FOR_BACKUP.to_owned());
+        }
+        let Some(offsets) = log.unerased_offsets() else {
+            return;
+        };
+        let (number, first, last) = (key.partition, offsets.start, offsets.end - 1);
+        let end = log.find(last).map_or(offsets.end, |segment| segment.end_offset);
+        let obstacle = match self.purge_obstacles.len() < PROBLEMS_MAX {
+            true => format!(
+                "the offsets {first} to {last} of {topic}-{number} share an object with later records. To erase \
+                 them, delete the records below offset {end}, and purge again"
+            ),
+            false => MORE_OBSTACLES.to_owned(),
+        };
+        self.purge_obstacles.insert(obstacle);
     }
 
     fn add_deleted(&mut self, deleted: &DeletedPartition, manifest: Result<Option<Manifest>, String>, now: WallMs) {
@@ -232,14 +265,11 @@ async fn read_manifest(broker: &Broker, key: TopicIdPartition, deadline: Instant
     Err("it has not answered in time".to_owned())
 }
 
-/// The deleted topics with a purge whose objects no restore point needs.
-fn purged_topics(broker: &Broker, image: &Image, wanted: Option<&str>) -> Vec<TopicId> {
-    let usage = broker.partitions().backup_use(image);
-    let needs = broker.context().backup_needs().read();
+/// The deleted topics with a purge that may have objects.
+fn purged_topics(image: &Image, wanted: Option<&str>) -> Vec<TopicId> {
     let purged = image.removed_topics().filter(|topic| {
         is_wanted(wanted, &topic.name)
             && image.trashed_topic(topic.id).is_none()
-            && !needs.include_removed(topic.id, usage)
             && purges_of(image, topic.id).next().is_some()
     });
     purged.map(|topic| topic.id).collect()

@@ -150,3 +150,24 @@ fn a_deleted_topic_returns_without_its_earlier_deletions() {
     let log = with_cut().log.part.manifest().deleted_log(WallMs(1), WallMs(2)).unwrap();
     assert_eq!((log.offsets, log.bytes), (25..40, 200));
 }
+
+#[test]
+fn purged_records_are_reported_while_their_segment_stays() {
+    let (mut bench, purge) = (with_cut(), MetadataOffset(51));
+    assert_eq!(bench.log.unerased_offsets(), None);
+    bench.at.metadata = purge;
+    configure(&mut bench, RemoteMode::Enabled, TrashTerms { purge, ..TERMS });
+    assert_eq!(bench.log.unerased_offsets(), Some(20..25));
+    bench.step(Event::RecordsDeleted(30));
+    assert_eq!(bench.log.unerased_offsets(), Some(20..25));
+    let purge = MetadataOffset(52);
+    configure(&mut bench, RemoteMode::Enabled, TrashTerms { purge, ..TERMS });
+    assert_eq!(bench.log.unerased_offsets(), None);
+}
+
+#[test]
+fn a_log_without_cuts_is_restored_up_to_any_offset() {
+    let slices = manifest(&[(0, 40)]).slices(5..25);
+    let offsets: Vec<_> = slices.into_iter().map(|slice| slice.offsets).collect();
+    assert_eq!(offsets, [5..10, 10..20, 20..25]);
+}

@@ -28,6 +28,8 @@ pub struct TrashListing {
     /// Running brokers that have not confirmed that all purged bytes are removed.
     pub purging_brokers: Vec<i32>,
     pub stopped_brokers: Vec<i32>,
+    /// Why purged records still exist.
+    pub purge_obstacles: Vec<String>,
 }
 
 /// Deleted records of one topic that are restored together.
@@ -163,6 +165,7 @@ pub async fn describe_trash_after(
         entries: response.entries.iter().map(TrashItem::of).collect(),
         problems: strings(&response.problems),
         full_dirs: strings(&response.full_dirs),
+        purge_obstacles: strings(&response.purge_obstacles),
         purging_brokers: response.purging_brokers,
         stopped_brokers: response.stopped_brokers,
     })

@@ -74,6 +74,7 @@ fn list_copies(
     let mut reply = describe_dirs(broker, remote.pending_purges);
     let is_bucket_unknown = !remote.problems.is_empty();
     reply.problems.extend(remote.problems);
+    reply.purge_obstacles.extend(remote.purge_obstacles);
     let mut partitions: BTreeMap<TopicIdPartition, PartitionTrash> = BTreeMap::new();
     let dirs = broker.dirs().all().iter().enumerate();
     for (dir, log_dir) in dirs.filter(|(_, log_dir)| log_dir.failure().is_none()) {

@@ -1,5 +1,7 @@
 //! DescribeTrash (key 20010, only in Strom): the deleted records that can be restored.
 
+use std::collections::BTreeSet;
+
 use strom_config::Effective;
 use strom_kafka_codec::messages::describe_trash_response::{DescribedEntry, DescribedSource, FormerGroup};
 use strom_kafka_codec::messages::{DescribeTrashRequest, DescribeTrashResponse};
@@ -57,6 +59,9 @@ async fn describe(call: &Call, request: &DescribeTrashRequest) -> Result<Describ
             .full_dirs
             .extend(dirs.map(|dir| error_text(format!("{dir} of broker {id}"))));
     }
+    let replies = survey.replies.values().flatten();
+    let obstacles: BTreeSet<&String> = replies.flat_map(|reply| &reply.purge_obstacles).collect();
+    response.purge_obstacles = obstacles.into_iter().map(error_text).collect();
     let mut items = 0;
     for deletion in survey.inventory.deletions() {
         if items >= ITEMS_MAX {

@@ -1,5 +1,6 @@
 //! `strom trash purge`: destroys deleted records, and names the places that still have them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
@@ -113,7 +114,7 @@ pub(super) async fn run(args: &PurgeArgs, client: &Client, output: &mut Output) 
     output.show(&PurgeReport {
         topic: args.topic.clone(),
         stopped_brokers: listing.stopped_brokers,
-        problems: listing.problems,
+        problems: [listing.problems, listing.purge_obstacles].concat(),
         restore_points,
     })
 }
@@ -126,12 +127,18 @@ async fn wait(
     output: &mut Output,
 ) -> Result<TrashListing, Error> {
     let (deadline, mut pause) = (Deadline::after(args.wait_timeout.0), PAUSE_MIN);
+    let mut reported = BTreeSet::new();
     loop {
         let listing = describe_trash_after(client, args.topic.as_deref(), offset).await?;
         if listing.purging_brokers.is_empty() {
             return Ok(listing);
         }
         let brokers = joined(&listing.purging_brokers);
+        for cause in listing.purge_obstacles.iter().chain(&listing.problems) {
+            if reported.insert(cause.clone()) {
+                output.note(cause);
+            }
+        }
         if deadline.has_passed() {
             return Err(Error::Stalled {
                 message: format!(
