@@ -109,7 +109,7 @@ chaos: setup ## Inject faults into a cluster under load (30 minutes)
 	@tests/chaos/run
 
 chaos-deletions: setup-prebuilt ## Test the trash under faults, and clusters that lack one safeguard (needs root)
-	@scripts/build --profile test
+	@scripts/build --profile test --features strom/test-hooks
 	@scripts/setup-clients --chaos
 	@STROM_BIN=$(CURDIR)/target/debug/strom sh -ec 'for feature in careless nearly-full; do \
 	  tests/chaos/run everything --seeds 15 --seconds 8 --moments 1 --without network --with $$feature; done; \

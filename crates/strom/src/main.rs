@@ -32,6 +32,8 @@ use crate::node_examiner::NodeExaminer;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    #[cfg(all(feature = "test-hooks", debug_assertions))]
+    strom_types::ProcessMutant::activate(&std::env::var("CHAOS_MUTANT").unwrap_or_default());
     let words = strom_cli::translate_kafka_tool(std::env::args_os()).unwrap_or_else(|error| error.exit());
     let arguments = parse(&words).unwrap_or_else(|error| strom_cli::explain_usage(error).exit());
     match arguments.command {

@@ -1,6 +1,10 @@
 //! Safeguards that the chaos tests switch off in whole processes, to prove that they notice a missing one.
 
-/// A process without one of its safeguards. Only builds with debug assertions can become one.
+use std::sync::OnceLock;
+
+static ACTIVE: OnceLock<ProcessMutant> = OnceLock::new();
+
+/// A process without one of its safeguards. Only a debug binary with the feature `test-hooks` can become one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ProcessMutant {
     NoLineage,
@@ -12,27 +16,23 @@ pub enum ProcessMutant {
 }
 
 impl ProcessMutant {
-    /// Whether the environment names this mutant. The answer never changes in a process, so cores may depend on it.
-    #[cfg(debug_assertions)]
-    pub fn is_active(self) -> bool {
-        use std::sync::LazyLock;
-
-        static ACTIVE: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("CHAOS_MUTANT").ok());
-        let name = match self {
-            ProcessMutant::NoLineage => "lineage",
-            ProcessMutant::NoSafeMode => "safe-mode",
-            ProcessMutant::NoClusterSettings => "cluster-settings",
-            ProcessMutant::NoClusterTime => "cluster-time",
-            ProcessMutant::NoStoreId => "store-id",
-            ProcessMutant::NoManifestId => "manifest-id",
+    /// Only `main` calls this, before anything else. Unknown names have no effect.
+    pub fn activate(name: &str) {
+        let mutant = match name {
+            "lineage" => ProcessMutant::NoLineage,
+            "safe-mode" => ProcessMutant::NoSafeMode,
+            "cluster-settings" => ProcessMutant::NoClusterSettings,
+            "cluster-time" => ProcessMutant::NoClusterTime,
+            "store-id" => ProcessMutant::NoStoreId,
+            "manifest-id" => ProcessMutant::NoManifestId,
+            _ => return,
         };
-        ACTIVE.as_deref() == Some(name)
+        ACTIVE.get_or_init(|| mutant);
     }
 
-    /// Release builds have all safeguards.
-    #[cfg(not(debug_assertions))]
+    /// The answer never changes while a node runs, so cores may depend on it.
     #[inline]
     pub fn is_active(self) -> bool {
-        false
+        cfg!(debug_assertions) && ACTIVE.get() == Some(&self)
     }
 }

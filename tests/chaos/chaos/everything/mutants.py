@@ -39,7 +39,7 @@ TRIALS = {
 
 def options_of(context: Any, mutant: str) -> Options:
     if not knows_key(context.binary, MUTANT_VARIABLE):
-        raise ScenarioFailed(f"{context.binary} has no mutants. Set STROM_BIN to a debug build")
+        raise ScenarioFailed(f"{context.binary} has no mutants. Run scripts/build --profile test --features strom/test-hooks")
     context.log(f"the cluster runs without its {mutant}")
     return Options(seconds=20, moments=1, network_faults=0, pause_limit_s=10, network=None, mutant=mutant)
 
