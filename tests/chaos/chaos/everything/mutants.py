@@ -99,7 +99,8 @@ def old_controllers(run: Run) -> None:
     nodes.stop(controller)
     snapshots.take(controller, "controller", "old")
     nodes.start(controller)
-    restore = endangered_topic(run, "stray", {})
+    restore = endangered_topic(run, "deleted", {})
+    restore.is_forgotten = True
     nodes.stop(*nodes.all)
     snapshots.put_back(controller, "controller", "old")
     nodes.start(*nodes.all)

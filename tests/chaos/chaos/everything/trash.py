@@ -73,6 +73,8 @@ class MarkedTopic:
         self.is_left_out = NO_BACKUP.items() <= config.items()
         config = {TRASH_RETENTION: str(DAY_MS), "segment.ms": "400"} | config
         self.topic = run.create(Topic(name, partitions, config, replicas, is_shared=False, left_out=[Period()] * self.is_left_out))
+        # Restore points hold all uploaded segments, even those of a topic that is left out.
+        self.is_held_by_backup = "backups" in run.features and (is_tiered(self.topic) or not self.is_left_out)
         self.partitions = range(partitions)
         self.offsets: dict[int, int] = {}
 
@@ -138,14 +140,16 @@ class MarkedTopic:
         objects = [stored.read() for name, stored in self.run.store.objects(BUCKET).items() if "/segments/" in name]
         return self.records_in([*objects, *self.marked_files(self.run.nodes.dir / "store").values()])
 
-    def expect_no_bytes(self) -> None:
+    def expect_no_bytes(self, is_purged: bool = True) -> None:
         """Restore points, and the logs that are kept after a recovery, are not part of the trash."""
         run, nodes = self.run, self.run.nodes
+        # Without a purge, only later writes replace the contents of the write-ahead log.
+        skipped = {"kept-logs"} if is_purged else {"kept-logs", "wal"}
 
         def is_erased() -> bool:
             folders = [nodes.dir / "store", *map(nodes.data_dir, nodes.all)]
-            left = [str(file) for folder in folders for file in self.marked_files(folder) if "kept-logs" not in file.parts]
-            if self.is_left_out or "backups" not in run.features:
+            left = [str(file) for folder in folders for file in self.marked_files(folder) if skipped.isdisjoint(file.parts)]
+            if not self.is_held_by_backup:
                 left += [name for name, stored in run.store.objects(BUCKET).items() if self.marker in stored.read()]
             if left:
                 raise RuntimeError(f"{len(left)} are left, such as {left[:3]}")
@@ -158,18 +162,22 @@ def list_trash(run: Run, name: str) -> dict[str, Any]:
     return strom(run, "trash", "list", name, "-b", run.nodes.bootstrap)
 
 
+def purge(run: Run, name: str) -> dict[str, Any]:
+    return strom(run, "trash", "purge", name, "--yes", "--wait-timeout", "30s", "-b", run.nodes.bootstrap)
+
+
 def delete_and_purge(run: Run, name: str) -> None:
-    def purge() -> bool:
+    def is_purged() -> bool:
         delete_topic(run, run.nodes, name)
         try:
-            execute(run, "trash", "purge", name, "--yes", "-b", run.nodes.bootstrap)
+            purge(run, name)
         except CommandFailed:
             # An earlier attempt may have left nothing to purge.
-            if (listing := list_trash(run, name))["entries"] or listing["problems"]:
+            if (listing := list_trash(run, name))["entries"] or listing["problems"] or listing["purging_brokers"]:
                 raise
         return not list_trash(run, name)["entries"]
 
-    persist(run, f"{name} is purged", purge)
+    persist(run, f"{name} is purged", is_purged)
 
 
 class TrashRestore:
@@ -177,13 +185,15 @@ class TrashRestore:
 
     def __init__(self, marked: MarkedTopic, reason: str) -> None:
         self.run, self.marked, self.reason = marked.run, marked, reason
-        self.name = marked.name if reason in ("deleted", "stray") else f"{marked.name}-restored"
+        self.name = marked.name if reason == "deleted" else f"{marked.name}-restored"
         self.before = persist(self.run, f"read {marked.name}", lambda: marked.read(marked.name))
         self.deleted_at = self.began = marked.topic.exists.end = time.time()
         self.holders = marked.holders(is_trash=False)
         self.topic_id: str | None = None
         # Whether the operator has been informed that records are missing.
         self.is_incomplete = False
+        # The metadata has lost the topic, with its committed offsets.
+        self.is_forgotten = False
 
     def emptied_brokers(self, since: float) -> set[int]:
         run = self.run
@@ -209,7 +219,7 @@ class TrashRestore:
                 anomalies = check_restored(run.ledger, PartitionLog(marked.topic, n, log), self.before[n], time.time(), n in excused)
                 run.report("trash", anomalies, f"{self.name}, offered as {'incomplete' if self.is_incomplete else 'complete'}: ")
             run.figures["trash_restores_incomplete" if excused else "trash_restores"] += 1
-            if self.reason == "deleted" and not excused:
+            if self.reason == "deleted" and not excused and not self.is_forgotten:
                 with run.reporting("trash.committed-offset"):
                     persist(run, f"the group {self.name} has the offsets {marked.offsets}", self.has_offsets)
 
@@ -251,7 +261,7 @@ class TrashRestore:
                 return False
             raise RuntimeError(f"no entry has the reason {self.reason}: {listing}")
         # The number of partitions of a forgotten topic is unknown.
-        options = ["--allow-missing"] if self.is_incomplete or self.reason == "stray" else []
+        options = ["--allow-missing"] if self.is_incomplete or self.is_forgotten else []
         options += ["--entry", entry["id"]] if len(listing["entries"]) > 1 else []
         options += ["--to", self.name] if self.name != marked.name else []
         options += [word for key, value in NO_BACKUP.items() for word in ("-c", f"{key}={value}") if marked.is_left_out]

@@ -6,12 +6,12 @@ import signal
 import time
 
 from chaos.cluster import ScenarioFailed, wait_for
-from chaos.everything.backup import delete_topic
+from chaos.everything.backup import DAY_MS, delete_topic
 from chaos.everything.client import TOPIC
 from chaos.everything.ledger import Period
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import TRASH_RETENTION, Run, Workload
-from chaos.everything.trash import NO_BACKUP, MarkedTopic, TrashRestore, delete_and_purge, persist
+from chaos.everything.trash import NO_BACKUP, MarkedTopic, TrashRestore, delete_and_purge, persist, purge
 from chaos.everything.workloads.topics import TIERED
 
 MISTAKES_PER_RUN = 3
@@ -184,6 +184,30 @@ class ElectUncleanly(Mistake):
         return self.restore
 
 
+class LivePurge:
+    """Erases the first records of a topic that still exists. They share their segment with one that must stay."""
+
+    def __init__(self, run: Run) -> None:
+        config = backup_config(run, is_left_out=True) | {"segment.ms": str(DAY_MS)}
+        self.run, self.marked = run, MarkedTopic(run, "careless-purged", config, partitions=1)
+        self.marked.write(3)
+        self.kept = kept = run.ledger.add(self.marked.topic, 0, b"kept", 100)
+        request = (self.marked.name, 0, kept.id, kept.key, kept.value)
+        kept.acknowledge(persist(run, f"write to {self.marked.name}", lambda: [run.client.produce(*request)])[0])
+
+    def check(self) -> None:
+        run, name, kept = self.run, self.marked.name, self.kept
+        self.marked.topic.exists.end = time.time()
+        with run.reporting("trash.purged-bytes"):
+            run.retry(f"delete records of {name}", lambda: run.client.delete_records(name, 0, kept.offset))
+            persist(run, f"{name} is purged", lambda: purge(run, name))
+            self.marked.expect_no_bytes()
+            log = persist(run, f"read {name}", lambda: self.marked.read(name))[0]
+            if (kept.offset, kept.id) not in [(entry.offset, entry.id) for entry in log.entries]:
+                run.violation("trash.lost", f"the purge of {name} has removed the live record at offset {kept.offset}")
+        delete_topic(run, run.nodes, name)
+
+
 def has_failed(run: Run) -> bool:
     return any(kind.startswith(("trash.", "progress.careless")) for kind in list(run.violations))
 
@@ -205,6 +229,7 @@ class Careless(Workload):
         config = config | backup_config(run, is_left_out=True) | {TRASH_RETENTION: "1500"}
         self.expiring = MarkedTopic(run, "careless-expiring", config, partitions=1)
         self.expiring.write(3)
+        self.live_purge = LivePurge(run)
         for mistake in self.mistakes:
             if isinstance(mistake, ElectUncleanly):
                 mistake.elect()
@@ -217,10 +242,11 @@ class Careless(Workload):
     def recovered(self) -> None:
         self.expiring.topic.exists.end = time.time()
         delete_topic(self.run, self.run.nodes, self.expiring.name)
+        self.live_purge.check()
 
     def check(self) -> None:
         with self.run.reporting("trash.purged-bytes"):
             for mistake in [] if has_failed(self.run) else self.mistakes:
                 mistake.marked.expect_no_bytes()
         with self.run.reporting("trash.expired-bytes"):
-            self.expiring.expect_no_bytes()
+            self.expiring.expect_no_bytes(is_purged=False)
