@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use strom_types::TopicHistory;
+
 use crate::effective::Effective;
 use crate::layers::{BrokerLayers, ConfigMap, Source};
 use crate::value::Value;
@@ -35,6 +37,17 @@ impl RemoteLogMode {
             true if !is_available => RemoteLogMode::Unavailable,
             true if from.bool("remote.log.copy.disable") => RemoteLogMode::ReadOnly,
             true => RemoteLogMode::Enabled,
+        }
+    }
+
+    /// Disabling tiered storage needs `remote.log.delete.on.disable`. The deletion continues if that key is removed
+    /// later, because the trash delays it.
+    #[must_use]
+    pub fn after(self, history: TopicHistory, layers: BrokerLayers<'_>) -> Self {
+        let was_disabled = self == RemoteLogMode::Disabled && history.tiering_changed_at.get() > 0;
+        match was_disabled && Effective::broker(layers).bool("remote.log.storage.system.enable") {
+            true => RemoteLogMode::Deleting,
+            false => self,
         }
     }
 
@@ -117,5 +130,24 @@ impl TieredStorageConfig {
             task_interval: from.millis("remote.log.manager.task.interval.ms"),
             lost_before_ms: from.int("strom.remote.lost.before.ms"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_types::MetadataOffset;
+
+    use super::*;
+
+    #[test]
+    fn objects_are_deleted_once_tiering_was_disabled() {
+        use RemoteLogMode::{Deleting, Disabled, Enabled};
+        let file = ConfigMap::from([("remote.log.storage.system.enable".to_owned(), "true".to_owned())]);
+        let layers = BrokerLayers { static_broker: &file, ..BrokerLayers::default() };
+        let changed = TopicHistory { tiering_changed_at: MetadataOffset(7), ..TopicHistory::default() };
+        assert_eq!(Disabled.after(changed, layers), Deleting);
+        assert_eq!(Enabled.after(changed, layers), Enabled);
+        assert_eq!(Disabled.after(TopicHistory::default(), layers), Disabled);
+        assert_eq!(Disabled.after(changed, BrokerLayers::default()), Disabled);
     }
 }

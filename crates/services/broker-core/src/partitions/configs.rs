@@ -116,10 +116,11 @@ impl Partitions {
             false => Durability::Durable,
         };
         let config = self.with_layers(image, |layers| TopicConfig::resolve(&own, layers));
+        let history = image.safeguards().witnesses.history(topic);
         // The metadata marks topics only at a feature level that includes tiered storage.
         let is_marked = |topic: &TopicImage| topic.may_have_remote_data;
         let remote_log = match image.topic(topic).is_some_and(is_marked) {
-            true => config.remote_log,
+            true => self.with_layers(image, |layers| config.remote_log.after(history, layers)),
             false => RemoteLogMode::Disabled,
         };
         let backup = TopicBackup {
@@ -137,7 +138,7 @@ impl Partitions {
             remote_log,
             backup,
             trash_retention_ms: trash_retention_ms(image, topic, config.trash_retention_ms).cast_signed(),
-            history: image.safeguards().witnesses.history(topic),
+            history,
             ..config
         })
     }
