@@ -10,12 +10,10 @@ from chaos.cluster import ScenarioFailed, wait_for
 from chaos.everything.faults.disks import BROKER_IDS, move
 from chaos.everything.faults.processes import HOUR_S, YEAR_H
 from chaos.everything.faults.snapshots import Snapshots
-from chaos.everything.features import knows_key
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import TRASH_RETENTION, Options, Run
 from chaos.everything.scenario import Violations, everything
 from chaos.everything.trash import MarkedTopic, TrashRestore, list_trash
-from harness.nodes import MUTANT_VARIABLE
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,8 +36,6 @@ TRIALS = {
 
 
 def options_of(context: Any, mutant: str) -> Options:
-    if not knows_key(context.binary, MUTANT_VARIABLE):
-        raise ScenarioFailed(f"{context.binary} has no mutants. Run scripts/build --profile test --features strom/test-hooks")
     context.log(f"the cluster runs without its {mutant}")
     return Options(seconds=20, moments=1, network_faults=0, pause_limit_s=10, network=None, mutant=mutant)
 

@@ -15,6 +15,7 @@ from chaos.everything.layout import LiveNodes
 from chaos.everything.ledger import Period
 from chaos.everything.run import BUCKET, TRASH_RETENTION, Check, Fault, Options, Run, Workload
 from chaos.s3_server import S3Server
+from harness.nodes import MUTANT_VARIABLE
 
 # Only runs that use the object store set these, so that the others also work with versions that lack them.
 OBJECT_STORE_PERIODS = {
@@ -61,6 +62,8 @@ def trash_settings(run: Run) -> dict[str, object]:
 
 
 def everything(context: Any, options: Options, features: set[str], phases: Callable[[Run], None] | None = None) -> dict[str, Any]:
+    if options.mutant and not feature_sets.knows_key(context.binary, MUTANT_VARIABLE):
+        raise ScenarioFailed(f"{context.binary} has no mutants. Run scripts/build --profile test --features strom/test-hooks")
     if unsupported := feature_sets.unsupported((feature_sets.known()[name] for name in features), context.binary):
         context.log(f"features that {context.binary} does not support: {','.join(sorted(unsupported))}")
         features = feature_sets.usable(features - unsupported)
