@@ -1,4 +1,4 @@
-// Restores a topic from the backup, as an operator does.
+// Restores a topic from the backup or the trash, as an operator does.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
@@ -47,7 +47,26 @@ test("the first page and the deletion of a topic mention the backup", async (t) 
   await go(page, "topics/orders/delete");
   await waitForText(page, "The backup keeps the topic");
   server.cluster.topics.get("prices").configs["strom.backup.disable"] = "true";
+  server.cluster.trashState = "disabled";
   await go(page, "topics/prices/delete");
   await waitForText(page, "This permanently deletes");
+  assertNoErrors();
+});
+
+test("without a backup, a deleted topic is restored from the trash", async (t) => {
+  const server = await open(t, page, "healthy", "topics");
+  server.cluster.hasBackup = false;
+  await go(page, "restore");
+  await waitForText(page, "This cluster has no backup.");
+  assert.equal(await page.locator(".notice.bad").count(), 0);
+  await page.getByRole("link", { name: "Restore refunds-2025 from the trash" }).click();
+  await page.getByLabel("Name of the new topic").fill("other");
+  await waitForText(page, "These groups do not get their offsets back");
+  await page.getByLabel("Name of the new topic").fill("refunds-2025");
+  const request = page.waitForRequest((request) => request.postDataJSON()?.execute);
+  await page.getByRole("button", { name: "Restore", exact: true }).click();
+  const { configs } = (await request).postDataJSON();
+  assert.deepEqual(configs, { "strom.restore.topic": "refunds-2025", "strom.restore.trash": "a1" });
+  await page.waitForURL(/#\/topics\/refunds-2025\/partitions$/);
   assertNoErrors();
 });

@@ -33,6 +33,7 @@ const GENERAL = [
   "topics?search=nothing",
   "new-topic",
   "restore",
+  "restore/orders/b2",
   "restore?topic=orders",
   "groups",
   "clients",
@@ -145,4 +146,27 @@ test("the preview of dead letters shows their effect, and those that cannot be s
   assert.match(text, /All other consumers of orders get these records again/);
   assert.match(text, /1 dead letter cannot be sent back/);
   assert.match(text, /Send 12 records back .*Some dead letters cannot be sent back/);
+});
+
+test("the pages say what the trash keeps, or why there is none", async (t) => {
+  const server = await startMock("healthy");
+  t.after(() => server.close());
+  globalThis.fetch = (url, options) => request(server.url + url, options);
+  await loadSession();
+  server.cluster.hasBackup = false;
+  for (const [state, address, expected] of [
+    [undefined, "restore", /refunds-2025.*orders.*incomplete.*has no backup/],
+    [undefined, "restore/orders/b2", /lacks offsets 0 to 99.*orders-restored/],
+    [undefined, "restore/orders/gone", /no such entry/],
+    [undefined, "topics/orders/delete", /This deletes.*for up to 1 day/],
+    [undefined, "topics/orders/delete-records", /for up to 1 day/],
+    ["forbidden", "restore", /ALTER on the cluster/],
+    ["below_level", "restore", /feature level 10/],
+    ["below_level", "topics/orders/delete", /permanently.*feature level 10/],
+    ["lacks_room", "topics/orders/delete", /too full/],
+    ["unsupported", "topics/orders/delete", /permanently(?!.*trash)/],
+  ]) {
+    server.cluster.trashState = state;
+    assert.match(await describe(address), expected);
+  }
 });

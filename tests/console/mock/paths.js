@@ -19,6 +19,7 @@ export const PATHS = [
   "topics/orders/delete",
   "new-topic",
   "restore",
+  "restore/orders/b2",
   "groups",
   "groups/billing",
   "groups/warehouse/reset",

@@ -5,7 +5,9 @@ import { findings } from "./findings.js";
 import { brokerTraffic, clusterTraffic, groupProgress, slowRequests, topicActivity } from "./history.js";
 import { message, messages } from "./messages.js";
 import { mirrorList } from "./mirrors.js";
+import { RequestError } from "./request-error.js";
 import { schemaAnswer } from "./schemas.js";
+import { trash, trashRetention } from "./trash.js";
 
 /** A filtered, sorted and paginated list, as in the API. */
 export function list(cluster, items, query, searched, sorts = {}) {
@@ -171,6 +173,7 @@ const moving = (cluster) =>
 
 /** The backup of a week, with an outage of an hour and a deleted topic. */
 function backup(cluster) {
+  if (cluster.hasBackup === false) throw new RequestError(501, "unsupported", "This cluster has no backup.");
   const last = cluster.now() - 5000;
   return {
     enabled: true,
@@ -215,6 +218,8 @@ export function answer(cluster, path, query) {
     return list(cluster, transactions(cluster), query, (one) => `${one.transactional_id} ${one.topics[0].topic}`);
   if (what === "mirrors") return mirrorList(cluster, query);
   if (what === "backup") return backup(cluster);
+  if (what === "trash" || (what === "topics" && part === "trash")) return trash(cluster, id);
+  if (what === "topics" && part === "trash-retention") return trashRetention(cluster);
   if (what === "brokers" && !id)
     return list(
       cluster,

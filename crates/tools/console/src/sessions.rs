@@ -22,6 +22,8 @@ use crate::schemas::BuiltInRegistry;
 
 /// Users wait for the page, so a cluster that does not respond in this time is reported as unreachable.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// A gateway waits 15 seconds for a broker that hangs, and then lists the trash of the other brokers.
+const TRASH_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a cached result stays in memory after the last request for it.
 const CACHE_AGE_MAX: Duration = Duration::from_secs(60);
 const TAILS_MAX: usize = 4;
@@ -104,7 +106,7 @@ impl Session {
             quorum_client: client.with_own_connections(QUORUM_TIMEOUT),
             mirror_client: client.with_own_connections(TIMEOUT),
             backup_client: client.with_own_connections(TIMEOUT),
-            trash_client: client.with_own_connections(TIMEOUT),
+            trash_client: client.with_own_connections(TRASH_TIMEOUT),
             sampling_client: Arc::new(client.with_own_connections(TIMEOUT)),
             may_describe: AtomicBool::new(false),
             examiner: Examiner::new(&client),

@@ -33,6 +33,7 @@ import { topicGroupsPage } from "./pages/topic-groups.js";
 import { topicSettingsPage } from "./pages/topic-settings.js";
 import { topicsPage } from "./pages/topics.js";
 import { transactionsPage } from "./pages/transactions.js";
+import { trashEntryPage } from "./pages/trash.js";
 import { usersPage } from "./pages/users.js";
 
 export const PAGES = [
@@ -43,6 +44,7 @@ export const PAGES = [
   ["topics", topicsPage],
   ["new-topic", newTopicPage],
   ["restore", restorePage],
+  ["restore/:topic/:entry", trashEntryPage],
   ["topics/:topic", messagesPage],
   ["topics/:topic/messages/:partition/:offset", messagePage],
   ["topics/:topic/partitions", partitionsPage],

@@ -11,6 +11,7 @@ import { address } from "../route.js";
 import { allowed, session } from "../session.js";
 import { table } from "../table.js";
 import { name, visible } from "../text.js";
+import { loadTrashRetention, trashNote } from "../trash-state.js";
 import { h } from "../view.js";
 import { fetchTopic, topicPath } from "./topic.js";
 
@@ -22,6 +23,7 @@ export const deleteRecordsPage = {
     topic: fetchTopic(page, fetch),
     configs: fetch(`${topicPath(page)}/configs`),
     groups: fetch(path`topics/${page.parameters.topic}/groups`),
+    trash: loadTrashRetention(page, fetch),
   }),
   view: (page) => {
     const { topic } = page.parameters;
@@ -85,6 +87,7 @@ function deletion(page, topic) {
       ? notice("", "Select what to delete to see the effect.")
       : plan.error?.field !== "partitions" &&
           showPreview(plan, (plan) => [h("h2", {}, summary(plan)), unread(page), changes(plan)]),
+    h("div", {}, trashNote(page.data.trash, topic.name)),
     textField(page, "name", "Enter the topic's name to confirm"),
     failureOf(page, "delete"),
     h(

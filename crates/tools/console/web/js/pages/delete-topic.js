@@ -9,6 +9,7 @@ import { notice, part } from "../notice.js";
 import { address } from "../route.js";
 import { allowed, session } from "../session.js";
 import { name, visible } from "../text.js";
+import { loadTrashRetention, skipsTrash, trashNote } from "../trash-state.js";
 import { h } from "../view.js";
 import { fetchTopic, topicPath } from "./topic.js";
 
@@ -17,6 +18,7 @@ export const deleteTopicPage = {
   load: (page, fetch) => ({
     topic: fetchTopic(page, fetch),
     groups: fetch(path`topics/${page.parameters.topic}/groups`),
+    trash: loadTrashRetention(page, fetch),
     backup: loadBackup(page, fetch),
     configs: fetch(`${topicPath(page)}/configs`).catch(() => null),
   }),
@@ -55,7 +57,8 @@ function deletion(page, topic, groups) {
           h("a", { href: address(["restore"], { topic: topic.name }) }, "restore"),
           " it until its restore points expire.",
         )
-      : h("p", {}, `This permanently deletes ${contents}.`),
+      : h("p", {}, `This ${skipsTrash(page.data.trash) ? "permanently " : ""}deletes ${contents}.`),
+    h("div", {}, trashNote(page.data.trash, topic.name)),
     topic.records_per_second > 0 &&
       notice(
         "warn",

@@ -1,4 +1,4 @@
-// Restores a topic from the cluster's backup. A time line shows which moments can be restored, and deletions.
+// Lists the trash, and restores a topic from the backup. A time line shows the backup's moments and deletions.
 
 import { post } from "../api.js";
 import { checkbox, failureOf, form, perform, setValue, submitButton, textField, valueOf } from "../form.js";
@@ -11,6 +11,7 @@ import { session } from "../session.js";
 import { table } from "../table.js";
 import { name, visible } from "../text.js";
 import { h } from "../view.js";
+import { trashList } from "./trash.js";
 
 /** Gaps that are listed. The time line shows all. */
 const GAPS_LISTED = 5;
@@ -22,16 +23,24 @@ const GAP_WIDTH_MIN = 2;
 
 export const restorePage = {
   title: () => "Restore a topic",
-  load: (_, fetch) => ({ backup: fetch("backup") }),
+  load: (_, fetch) => ({ trash: fetch("trash"), backup: fetch("backup") }),
   view: (page) => [
     heading({ up: ["Topics", ["topics"]], title: "Restore a topic" }, page),
-    part(page, "backup", (backup) =>
-      backup.first_ms === 0
-        ? empty("No restore points yet", "The first one appears shortly after the backup was enabled.")
-        : [timeline(page, backup), gaps(backup), restoreForm(page, backup), deletedTopics(page, backup)],
-    ),
+    h("section", {}, h("h2", {}, "Trash"), trashList(page)),
+    h("section", {}, h("h2", {}, "Backup"), backupPart(page)),
   ],
 };
+
+function backupPart(page) {
+  const failure = page.failures.backup;
+  // Most clusters have none. An unreadable backup has the same kind of error.
+  if (failure?.message.includes("has no backup")) return h("p", { class: "quiet" }, visible(failure.message));
+  return part(page, "backup", (backup) =>
+    backup.first_ms === 0
+      ? empty("No restore points yet", "The first one appears shortly after the backup was enabled.")
+      : [timeline(page, backup), gaps(backup), restoreForm(page, backup), deletedTopics(page, backup)],
+  );
+}
 
 const topicOf = (page) => valueOf(page, "topic", page.query.topic ?? "").trim();
 
@@ -136,7 +145,7 @@ function deletedTopics(page, { deleted_topics: all }) {
   return h(
     "section",
     {},
-    h("h2", {}, "Deleted topics"),
+    h("h2", {}, "Deleted topics in the backup"),
     table({ label: "Deleted topics", columns, rows, key: keyOf }),
     all.length > rows.length &&
       h("p", { class: "quiet" }, `${count(rows.length)} of ${count(all.length)}. Enter a name above to find others.`),
@@ -172,7 +181,6 @@ function restoreForm(page, backup) {
     textField(page, "topic", "Topic in the backup", {
       initial: page.query.topic ?? "",
       hint: "It may have been deleted since",
-      created: (field) => field.focus(),
     }),
     textField(page, "time", "Point in time", {
       type: "datetime-local",
