@@ -42,6 +42,8 @@ PROMISES = {
     ("5. Kill a broker", "strom cluster health"): Promise(r"\Aunhealthy(.|\n)*broker 0 is down \(fenced\)", 3, True),
     ("6. Kill a second broker", "strom cluster health"): Promise(r"min\.insync\.replicas", 3, True),
     ("6. Kill a second broker", "echo 2001 | strom produce orders --timeout 5s"): Promise("NOT_ENOUGH_REPLICAS", 4),
+    ("8. Delete the topic and bring it back", "strom trash list"): Promise(r"^orders +\S+ +deleted .*\b2000 .* yes\b", is_repeated=True),
+    ("8. Delete the topic and bring it back", "strom trash restore orders"): Promise(r"^orders: restored from the trash \(.*\)$"),
 }
 
 
