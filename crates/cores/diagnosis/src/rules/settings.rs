@@ -1,4 +1,4 @@
-//! Settings in the nodes' files that are not in force.
+//! Settings of the nodes that are not in force.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,10 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     findings.extend(facts.nodes.setting_disputes.iter().map(disputed));
     let mut alike: BTreeMap<_, Vec<&v1::MisplacedKey>> = BTreeMap::new();
     for key in &facts.nodes.misplaced_keys {
-        alike.entry((&key.missing_on, key.is_read)).or_default().push(key);
+        match key.brokers.is_empty() {
+            true => alike.entry((&key.missing_on, key.is_read)).or_default().push(key),
+            false => findings.push(ignored(key)),
+        }
     }
     let groups = alike.into_iter();
     findings.extend(groups.map(|((missing_on, is_read), keys)| misplaced(missing_on, is_read, &keys)));
@@ -76,6 +79,14 @@ fn misplaced(missing_on: &[String], is_read: bool, keys: &[&v1::MisplacedKey]) -
     ))
 }
 
+fn ignored(key: &v1::MisplacedKey) -> Finding {
+    let (ending, ids) = (verb(key.brokers.len(), "", "s"), listed(&key.brokers));
+    let cause = format!("{} has no effect for broker{ending} {ids}", key.name);
+    Finding::new(Warning, MisplacedKey, Subject::Cluster, cause)
+        .evidence("Only the controllers read this key, and they ignore the dynamic configs of single brokers.")
+        .advice("Set it as the default of all brokers, and delete it for each broker.")
+}
+
 fn plural(roles: &[String]) -> String {
     Vec::from_iter(roles.iter().map(|role| format!("{role}s"))).join(" and ")
 }
@@ -114,6 +125,7 @@ mod tests {
             set_on: vec!["broker".to_owned()],
             missing_on: vec![missing_on.to_owned()],
             is_read,
+            brokers: Vec::new(),
         };
         let (mut facts, mut findings) = (Facts::default(), Vec::new());
         facts.nodes.misplaced_keys = vec![
@@ -135,5 +147,17 @@ mod tests {
                 (Notice, "The gateways assume the default of message.max.bytes"),
             ]
         );
+    }
+
+    #[test]
+    fn an_ignored_dynamic_value_names_its_brokers() {
+        let (mut facts, mut findings) = (Facts::default(), Vec::new());
+        facts.nodes.misplaced_keys.push(v1::MisplacedKey {
+            name: "strom.backup.interval.ms".to_owned(),
+            brokers: vec![1, 2],
+            ..Default::default()
+        });
+        add(&facts, &mut findings);
+        assert_eq!(findings[0].cause, "strom.backup.interval.ms has no effect for brokers 1, 2");
     }
 }

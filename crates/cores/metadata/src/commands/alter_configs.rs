@@ -9,7 +9,7 @@ use strom_config::{
 use strom_proto::v1;
 use strom_proto::v1::ConfigResourceType;
 use strom_proto::v1::config_op::Kind;
-use strom_types::{BrokerId, ErrorCode, Role, TRANSACTION_STATE_TOPIC};
+use strom_types::{BrokerId, ErrorCode, TRANSACTION_STATE_TOPIC};
 
 use super::{
     CommandError, Context, Reply, broken, refuse, schema_registry, setting_votes, tiered_storage,
@@ -264,32 +264,16 @@ fn check(
                 "The balancer cannot be configured for broker {id} alone. Set the default of all brokers."
             ))
         }
-        ConfigResource::Broker(id) => match changed.keys().find(|key| is_read_by_controllers_only(key)) {
+        ConfigResource::Broker(id) => match [MIN_ISR, DURABILITY]
+            .iter()
+            .find(|key| changed.contains_key(**key))
+        {
             Some(key) => invalid(format!(
-                "{key} cannot be altered for broker {id} alone. Set the default of all brokers."
+                "{key} cannot be altered for broker {id} alone: all brokers must see a topic alike."
             )),
             None => Ok(()),
         },
         _ => Ok(()),
-    }
-}
-
-/// Controllers ignore the dynamic configs of single brokers.
-fn is_read_by_controllers_only(name: &str) -> bool {
-    let key = registry().get(Scope::Broker, name);
-    key.is_some_and(|key| key.roles == [Role::Controller])
-}
-
-fn check_not_restored(changed: &ConfigMap) -> Result<(), CommandError> {
-    match [RESTORE_TOPIC, RESTORE_TRASH]
-        .into_iter()
-        .find(|key| changed.contains_key(*key))
-    {
-        Some(key) => Err(refuse(
-            ErrorCode::InvalidConfig,
-            format!("{key} can only be set when a topic is created."),
-        )),
-        None => Ok(()),
     }
 }
 

@@ -1,6 +1,8 @@
 //! The votes on the cluster settings, and their result.
 
-use strom_config::{ConfigMap, Dispute, DynamicVotes, Vote, disputes};
+use std::collections::BTreeMap;
+
+use strom_config::{ConfigMap, Dispute, DynamicVotes, Scope, Vote, disputes, registry};
 use strom_proto::v1;
 use strom_types::{BrokerId, ProcessMutant, Role};
 
@@ -74,6 +76,19 @@ impl Image {
         });
         all.extend(self.dynamic_votes(record).disputes(&record.dynamic_values));
         all
+    }
+
+    /// The keys that only controllers read, with the brokers that have a dynamic value of their own for them.
+    pub fn ignored_broker_configs(&self) -> BTreeMap<&'static str, Vec<i32>> {
+        let mut ignored = BTreeMap::<_, Vec<i32>>::new();
+        for broker in self.brokers() {
+            let own = self.config_map(&ConfigResource::Broker(broker.id));
+            let keys = own.keys().filter_map(|name| registry().get(Scope::Broker, name));
+            for key in keys.filter(|key| key.roles == [Role::Controller]) {
+                ignored.entry(key.name).or_default().push(broker.id.get());
+            }
+        }
+        ignored
     }
 
     pub fn has_dynamic_default(&self, name: &str) -> bool {

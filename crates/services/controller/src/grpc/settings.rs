@@ -68,6 +68,12 @@ pub(super) fn misplaced(
     let known = roles.into_iter().filter_map(|(role, keys)| Some((role, keys?)));
     let configured: BTreeMap<Role, BTreeSet<&str>> = known.collect();
     let names = |roles: &[Role]| roles.iter().map(|role| role.name().to_owned()).collect();
+    let dynamic = image.ignored_broker_configs().into_iter();
+    let dynamic = dynamic.map(|(name, brokers)| v1::MisplacedKey {
+        name: name.to_owned(),
+        brokers,
+        ..Default::default()
+    });
     let keys = misplaced_keys(&configured, image.voted_settings().is_some()).into_iter();
     keys.filter(|key| !image.has_dynamic_default(key.name))
         .map(|key| v1::MisplacedKey {
@@ -75,7 +81,9 @@ pub(super) fn misplaced(
             set_on: names(&key.set_on),
             missing_on: names(&key.missing_on),
             is_read: key.is_read,
+            brokers: Vec::new(),
         })
+        .chain(dynamic)
         .collect()
 }
 

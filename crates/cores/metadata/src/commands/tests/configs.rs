@@ -269,15 +269,18 @@ fn allowing_unclean_elections_elects_at_once() {
 }
 
 #[test]
-fn a_key_that_only_controllers_read_is_refused_for_one_broker() {
+fn a_key_that_only_controllers_read_is_accepted_for_one_broker_and_reported() {
     let mut world = World::with_active(&[1]);
     for (key, value) in [
         ("unclean.leader.election.enable", "true"),
         ("strom.backup.interval.ms", "1000"),
     ] {
         let set = [(key, Kind::Set, Some(value))];
-        let codes = ["1", ""].map(|name| alter(&mut world, Type::Broker, name, &set));
-        assert_eq!(codes, [ErrorCode::InvalidConfig, ErrorCode::None], "{key}");
+        assert_eq!(alter(&mut world, Type::Broker, "1", &set), ErrorCode::None);
+        assert_eq!(world.image.ignored_broker_configs()[key], [1]);
+        assert!(!strom_config::DynamicVotes::is_vote(key), "topics would report it");
+        alter(&mut world, Type::Broker, "1", &[(key, Kind::Delete, None)]);
+        assert!(world.image.ignored_broker_configs().is_empty());
     }
 }
 
