@@ -38,7 +38,7 @@ class Testbed:
         self.clients, self.closers = Clients(self.bootstrap), contextlib.ExitStack()
         # These are true of the machine.
         of_busy_machine = {"slow-disk", "slow-link", "slow-node", "not-checked"}
-        self.ignored = {"nearly-full-disk"} | (of_busy_machine if is_busy else set())
+        self.ignored = {"nearly-full-disk", "shared-file-system"} | (of_busy_machine if is_busy else set())
 
     def __enter__(self):
         names = (os.environ.get("CHROMIUM", "chromium"), "chromium-browser", "google-chrome")

@@ -44,7 +44,10 @@ pub enum FindingKind {
     UnreachableAddress,
     ObjectStore,
     IncompleteRestore,
+    UnpinnedRestore,
+    MissingProducerState,
     SafeMode,
+    KeptLogs,
     WrongClock,
     DisputedSetting,
     MisplacedKey,
@@ -73,6 +76,7 @@ pub enum FindingKind {
     UnknownTopic,
     StoppedGroup,
     NotChecked,
+    SharedFileSystem,
 }
 
 /// What to look at next.
@@ -191,6 +195,11 @@ impl Finding {
     pub(crate) fn since(mut self, age_ms: u64) -> Self {
         self.age_ms = Some(age_ms);
         self
+    }
+
+    /// Whether a cluster can have it for good, so that it never explains why the cluster is unhealthy.
+    pub fn is_permanent(&self) -> bool {
+        matches!(self.kind, FindingKind::KeptLogs | FindingKind::SharedFileSystem)
     }
 
     pub(crate) fn is_about_broker(&self, id: i32) -> bool {

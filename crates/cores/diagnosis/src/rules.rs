@@ -13,6 +13,7 @@ mod outages;
 mod partitions;
 mod restarts;
 pub(crate) mod restores;
+mod risks;
 mod safeguards;
 mod services;
 mod settings;
@@ -43,6 +44,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     transactions::add(facts, &mut findings);
     groups::add(facts, &mut findings);
     mirrors::add(facts, &mut findings);
+    risks::add(facts, &mut findings);
     if findings
         .iter()
         .all(|finding| finding.severity != Severity::Failure)
@@ -78,15 +80,15 @@ impl Urgency {
     fn of(finding: &Finding) -> Self {
         use FindingKind::{
             BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, DisputedSetting, ExpiringCertificate,
-            IncompleteBackup, MisplacedKey, NearlyFullDisk, NoRestorePoints, ObjectStore, Restarting,
-            SafeMode,
+            IncompleteBackup, KeptLogs, MisplacedKey, NearlyFullDisk, NoRestorePoints, ObjectStore, Restarting,
+            SafeMode, UnpinnedRestore,
         };
         match (finding.severity, finding.kind) {
             (Severity::Failure, _) => Urgency::Failure,
             (
                 Severity::Warning,
                 SafeMode | NoRestorePoints | IncompleteBackup | ExpiringCertificate | Balancer
-                | NearlyFullDisk | DisputedSetting | MisplacedKey,
+                | NearlyFullDisk | DisputedSetting | MisplacedKey | KeptLogs | UnpinnedRestore,
             ) => Urgency::StandingRisk,
             (Severity::Warning, kind) if kind <= ObjectStore => Urgency::Infrastructure,
             (Severity::Warning, _) => Urgency::Warning,

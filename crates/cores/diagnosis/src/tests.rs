@@ -5,6 +5,7 @@ mod clients;
 mod groups;
 mod network;
 mod nodes;
+mod risks;
 
 use strom_proto::v1::{NodeDescription, NodeStatus};
 

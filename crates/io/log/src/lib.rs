@@ -22,6 +22,7 @@ mod index;
 pub mod inspect;
 mod intact_batches;
 mod log;
+mod neighbours;
 mod partition_dirs;
 mod producers;
 mod retention;
@@ -50,6 +51,7 @@ pub use log::{
     CompleteSegment, CompletedMutation, DamagedRange, LendingLog, LentChunk, Log, LogExtent, LogLayout,
     LogListener, LogRepair, LogSegments, Mutation, RecordHold, TieredLog, snapshot_stable_offset,
 };
+pub use neighbours::first_neighbour;
 pub use producers::{AbortedTransaction, NewTransaction, ProducerError, ProducerState};
 pub use retention::Retention;
 #[cfg(any(test, feature = "fault-storage"))]

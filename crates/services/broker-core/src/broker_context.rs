@@ -22,6 +22,7 @@ use crate::metrics::Metrics;
 use crate::remote_log::RemoteStorage;
 use crate::replication_quota::ReplicationQuotas;
 use crate::restore_progress::RestoreProgress;
+use crate::risks::Risks;
 use crate::tick_queue::TickQueue;
 
 /// Returns the current metadata image.
@@ -98,6 +99,7 @@ pub struct BrokerContext {
     metrics: Metrics,
     fetch_outbox: FetchOutbox,
     damaged_logs: DamagedLogs,
+    risks: Risks,
     tick_queue: TickQueue,
     replication_quotas: ReplicationQuotas,
     restore_progress: Arc<RestoreProgress>,
@@ -131,6 +133,7 @@ impl BrokerContext {
             metrics,
             fetch_outbox: FetchOutbox::default(),
             damaged_logs: DamagedLogs::default(),
+            risks: Risks::default(),
             tick_queue: TickQueue::default(),
             replication_quotas: ReplicationQuotas::default(),
             restore_progress: Arc::default(),
@@ -167,6 +170,10 @@ impl BrokerContext {
 
     pub fn damaged_logs(&self) -> &DamagedLogs {
         &self.damaged_logs
+    }
+
+    pub fn risks(&self) -> &Risks {
+        &self.risks
     }
 
     pub fn tick_queue(&self) -> &TickQueue {

@@ -27,6 +27,7 @@ pub mod remote_trash;
 pub mod replication;
 pub mod replication_quota;
 pub mod restore_progress;
+pub mod risks;
 pub mod share;
 pub mod throttle;
 pub mod tick_queue;

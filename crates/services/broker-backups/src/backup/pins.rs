@@ -6,6 +6,7 @@ use std::time::Duration;
 use strom_backup::PIN_INTERVAL;
 use strom_backup_reader::{Backup as BackupReader, BackupError as ReaderError};
 use strom_metadata::RestoreOrigin;
+use strom_proto::v1::node_problem::Kind;
 use strom_tasks::random_id;
 use tokio::time::sleep;
 use tracing::warn;
@@ -26,17 +27,19 @@ impl Backup {
         loop {
             let image = (self.inner.images)();
             let restored = image.restored_cluster().filter(|_| image.is_being_restored());
-            let pause = match restored {
-                None => POLL_INTERVAL,
+            let (pause, failure) = match restored {
+                None => (POLL_INTERVAL, None),
                 Some(restored) => match self.pin(&url, &restored.origin, image.cluster_id()).await {
-                    Ok(()) => PIN_INTERVAL,
+                    Ok(()) => (PIN_INTERVAL, None),
                     Err(error) => {
                         warn!(%error, "cannot pin the restore point, so the original cluster may let it expire");
                         retry_pause = PIN_INTERVAL.min(retry_pause * 2);
-                        retry_pause
+                        (retry_pause, Some(error.to_string()))
                     }
                 },
             };
+            let risks = self.inner.broker.context().risks();
+            risks.set(Kind::UnpinnedRestore, "", failure);
             drop(image);
             sleep(pause).await;
         }

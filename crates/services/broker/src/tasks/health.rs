@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_metadata::{Image, PartitionState, replica_is_online};
+use strom_proto::v1::node_problem::Kind;
 use strom_tasks::Shutdown;
 use strom_telemetry::Probes;
 use strom_types::{BrokerId, DirectoryIndex, TopicIdPartition};
@@ -69,13 +70,17 @@ impl KeptLogsCheck {
         }
         if self.running.is_none() {
             let broker = broker.clone();
-            self.running = Some(spawn_blocking(move || kept_logs_trouble(&broker)));
+            self.running = Some(spawn_blocking(move || report_kept_logs(&broker)));
         }
     }
 }
 
-fn kept_logs_trouble(broker: &Broker) -> Option<String> {
-    let folder = broker.dirs().online().find_map(|dir| dir.kept_logs())?;
+/// Updates the broker's status, and returns the text for the probes.
+fn report_kept_logs(broker: &Broker) -> Option<String> {
+    let folder = broker.dirs().online().find_map(|dir| dir.kept_logs());
+    let detail = folder.as_ref().map(|path| format!("the records are in {}", path.display()));
+    broker.context().risks().set(Kind::KeptLogs, "", detail);
+    let folder = folder?;
     Some(format!(
         "{} has records that topics may lack after a recovery: read them with `strom log dump`, then remove the folder",
         folder.display()

@@ -1,17 +1,19 @@
 //! Reports the problems of the broker's disks, object store and clock to the active controller.
 
 use std::collections::VecDeque;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_config::configured_keys;
 use strom_grpc_client::StatusReporter;
+use strom_log::first_neighbour;
 use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::{ConfiguredKeys, NodeProblem, NodeStatus};
 use strom_tasks::Shutdown;
 use strom_telemetry::CertificateExpiries;
 use strom_types::{Mono, human_bytes, human_duration, quantity};
+use tokio::task::spawn_blocking;
 
 /// The limit of the alert StromFsyncSlow.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
@@ -32,6 +34,7 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
     let mut syncs = RecentSyncs::default();
     let mut evictions = vec![RecentEvictions::default(); broker.dirs().all().len()];
     let names = configured_keys(broker.config().settings.static_layer());
+    check_file_systems(&broker);
     let status = || {
         let slow = syncs.slow_average(broker.metrics().sync_totals());
         let slow = slow.map(|average| format!("a sync takes {} ms on average", average.as_millis()));
@@ -46,6 +49,7 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
         let others = others.filter_map(|(kind, detail)| Some(problem(kind, Path::new(""), detail?)));
         let others = others.chain(damage_problems(&broker));
         let others = others.chain(trash_problems(&broker, &mut evictions));
+        let others = others.chain(broker.context().risks().problems(broker.clock().mono()));
         NodeStatus {
             broker_id: Some(broker.id().get()),
             rack: broker.config().rack.clone().unwrap_or_default(),
@@ -55,6 +59,22 @@ pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpir
         }
     };
     reporter.run(status, shutdown).await;
+}
+
+/// Runs in the background, so that a hung disk does not delay the reports.
+fn check_file_systems(broker: &Broker) {
+    let (config, context) = (broker.config(), broker.context().clone());
+    let log_dirs = config.data_dirs.iter().filter_map(|dir| dir.parent());
+    let log_dirs = Vec::from_iter(log_dirs.map(Path::to_path_buf));
+    let mut own = log_dirs.clone();
+    own.extend(config.settings.text("metadata.log.dir").map(PathBuf::from));
+    spawn_blocking(move || {
+        for dir in log_dirs {
+            let (name, other) = (dir.display().to_string(), first_neighbour(&dir, &own));
+            let detail = other.map(|other| format!("{name} is on the same file system as {}", other.display()));
+            context.risks().set(Kind::SharedFileSystem, &name, detail);
+        }
+    });
 }
 
 fn clock_problem(broker: &Broker) -> Option<String> {

@@ -73,6 +73,8 @@ class Diagnosis(Check):
             except CommandFailed as failure:
                 run.log(f"network: {failure}")
                 findings = []
+            # All nodes of a test use one disk.
+            findings = [finding for finding in findings if finding["kind"] != "shared-file-system"]
             self.first_findings.append(findings[0] if findings else None)
             run.log(f"network: findings: {[(finding['severity'], finding['cause']) for finding in findings]}")
 

@@ -62,7 +62,7 @@ impl View for HealthReport {
         let reasons = self.health.reasons.iter();
         let reasons = reasons.map(|reason| vec![String::new(), reason.clone()]);
         let table = Block::table(&["", ""], reasons.collect());
-        self.with_reasons(self.findings.is_empty().then_some(table))
+        self.with_reasons(self.findings.iter().all(Finding::is_permanent).then_some(table))
     }
 }
 

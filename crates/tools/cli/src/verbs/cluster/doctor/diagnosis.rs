@@ -78,7 +78,7 @@ impl Findings {
         let has_failure = findings
             .iter()
             .any(|finding| finding.severity == Severity::Failure);
-        let advice = match findings.is_empty() {
+        let advice = match findings.iter().all(Finding::is_permanent) {
             true => "wait until all nodes are up and all replicas are in sync",
             false => "see the finding that names the cause",
         };
@@ -158,13 +158,14 @@ fn check_of(kind: Kind) -> &'static str {
         | Kind::DisputedSetting
         | Kind::MisplacedKey
         | Kind::NotChecked => "nodes",
-        Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk | Kind::DamagedLog => {
+        Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk | Kind::DamagedLog | Kind::KeptLogs | Kind::SharedFileSystem => {
             "disks"
         }
-        Kind::NoLeader | Kind::ReplicasOutOfSync => "partitions",
+        Kind::NoLeader | Kind::ReplicasOutOfSync | Kind::MissingProducerState => "partitions",
         Kind::Balancer => "balance",
         Kind::WaitingForBackup
         | Kind::IncompleteRestore
+        | Kind::UnpinnedRestore
         | Kind::ObjectStore
         | Kind::NoRestorePoints
         | Kind::IncompleteBackup => "backup",

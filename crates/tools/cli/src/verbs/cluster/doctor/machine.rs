@@ -128,12 +128,7 @@ impl Findings {
 
     /// `syncfs` reports the write errors of all files on a file system, and waits for all their data.
     fn shared_file_system(&mut self, dir: &Path, own: &[PathBuf]) {
-        let own: Vec<PathBuf> = own.iter().filter_map(|dir| dir.canonicalize().ok()).collect();
-        let Some(other) = dir
-            .canonicalize()
-            .ok()
-            .and_then(|dir| first_neighbour(&dir, &own))
-        else {
+        let Some(other) = strom_log::first_neighbour(dir, own) else {
             return;
         };
         let detail = format!(
@@ -193,20 +188,6 @@ impl Findings {
             Ok(_) => {}
         }
     }
-}
-
-/// A file or folder on the file system of `dir` that neither is nor contains one of the directories `own`.
-fn first_neighbour(dir: &Path, own: &[PathBuf]) -> Option<PathBuf> {
-    let device = fs::metadata(dir).ok()?.dev();
-    let is_on_device = |path: &Path| fs::symlink_metadata(path).is_ok_and(|about| about.dev() == device);
-    let parents = dir.ancestors().skip(1).take_while(|parent| is_on_device(parent));
-    let entries = parents.flat_map(|parent| fs::read_dir(parent).into_iter().flatten().flatten());
-    entries.map(|entry| entry.path()).find(|path| {
-        let is_own = own
-            .iter()
-            .any(|dir| dir.starts_with(path) || path.starts_with(dir));
-        !is_own && !path.ends_with("lost+found") && is_on_device(path)
-    })
 }
 
 /// The first file in the directory, or one level below, that the user may not write to.

@@ -1,0 +1,47 @@
+//! Risks that brokers report.
+
+use strom_proto::v1::NodeProblem;
+use strom_proto::v1::node_problem::Kind;
+
+use super::{healthy, status};
+use crate::{Facts, FindingKind, diagnose};
+
+fn reported(kind: Kind) -> Facts {
+    let mut facts = healthy();
+    for node in [0, 2] {
+        status(&mut facts, node).problems.push(NodeProblem {
+            kind: kind.into(),
+            detail: "detail".to_owned(),
+            ..NodeProblem::default()
+        });
+    }
+    facts
+}
+
+fn assert_finds(facts: &Facts, kind: FindingKind) {
+    let findings = diagnose(facts);
+    assert_eq!((findings.len(), findings[0].kind), (1, kind));
+    assert_eq!(findings[0].evidence, ["Broker 0: detail.", "Broker 2: detail."]);
+}
+
+#[test]
+fn brokers_with_the_same_risk_share_a_finding() {
+    assert_finds(&reported(Kind::KeptLogs), FindingKind::KeptLogs);
+    assert_finds(&reported(Kind::MissingProducers), FindingKind::MissingProducerState);
+}
+
+#[test]
+fn a_missing_pin_matters_only_during_the_restore() {
+    let mut facts = reported(Kind::UnpinnedRestore);
+    assert!(diagnose(&facts).is_empty());
+    facts.nodes.is_restoring = Some(true);
+    assert_finds(&facts, FindingKind::UnpinnedRestore);
+}
+
+#[test]
+fn a_shared_file_system_is_reported_unless_all_brokers_share_a_machine() {
+    let mut facts = reported(Kind::SharedFileSystem);
+    assert!(diagnose(&facts).is_empty());
+    status(&mut facts, 1).machine.push_str("other");
+    assert_finds(&facts, FindingKind::SharedFileSystem);
+}
