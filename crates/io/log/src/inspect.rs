@@ -24,6 +24,11 @@ pub use verify::{VerifyReport, verify};
 /// Maximum depth of partitions below the given path.
 const DEPTH_MAX: usize = 2;
 
+/// Whether these bytes are an intact snapshot of producers.
+pub fn is_producer_snapshot(bytes: &[u8]) -> bool {
+    decode_snapshot(bytes).is_some()
+}
+
 /// What is wrong with a file, and where.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error("{}: byte {position}: {what}", path.display())]

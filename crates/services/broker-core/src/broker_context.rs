@@ -9,6 +9,7 @@ use strom_backup::BackupNeeds;
 use strom_grpc_client::{MetadataCache, MetadataChange};
 use strom_locks::RwLock;
 use strom_metadata::{Image, RestorePointImage};
+use strom_proto::v1::node_problem::Kind;
 use strom_replication::{Grants, IsrChange, TimeWithLease};
 use strom_tasks::Clock;
 use strom_types::{LeaderEpoch, MetadataOffset, Mono, Offset, TopicIdPartition};
@@ -24,6 +25,9 @@ use crate::replication_quota::ReplicationQuotas;
 use crate::restore_progress::RestoreProgress;
 use crate::risks::Risks;
 use crate::tick_queue::TickQueue;
+
+/// The default of `producer.id.expiration.ms`. By then, the other replicas have forgotten these producers too.
+const MISSING_PRODUCERS_REPORTED: Duration = Duration::from_secs(24 * 3_600);
 
 /// Returns the current metadata image.
 pub type Images = Arc<dyn Fn() -> Arc<Image> + Send + Sync>;
@@ -161,6 +165,16 @@ impl BrokerContext {
     pub(crate) fn report_missing_producers(&self, key: TopicIdPartition, error: &dyn std::fmt::Display) {
         self.metrics().alarm();
         tracing::error!(partition = %key, %error, "a replica may lack the producers before its log start, and could append their retries twice");
+    }
+
+    /// Call this when a restarted log was given the producers before its start.
+    pub(crate) fn record_producers(&self, key: TopicIdPartition, topic: &str, is_intact: bool) {
+        let detail = (!is_intact).then(|| {
+            self.report_missing_producers(key, &"damaged snapshot");
+            format!("as the leader, the replica of {topic}-{} could append a late retry twice", key.partition)
+        });
+        let until = self.clock.mono() + MISSING_PRODUCERS_REPORTED;
+        self.risks.set_until(Kind::MissingProducers, &key.to_string(), detail, until);
     }
 
     /// Positions that the followers on this broker have yet to send to their leaders.

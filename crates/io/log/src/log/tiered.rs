@@ -140,8 +140,12 @@ impl TieredLog<'_> {
             return Ok(None);
         }
         let snapshot = self.producer_snapshot(base)?;
-        let snapshot = snapshot.and_then(|bytes| decode_snapshot(&bytes));
-        let mut producers = snapshot.map(|(producers, _)| producers).unwrap_or_default();
+        let mut producers = match snapshot.as_deref().map(decode_snapshot) {
+            Some(Some((producers, _))) => producers,
+            // The follower must notice the damage.
+            Some(None) => return Ok(snapshot),
+            None => Producers::default(),
+        };
         let (mut from, step) = (base, (start - base) / REPLAY_STEPS + 1);
         while from < start {
             let (mut state, to) = (self.log.opened()?, start.min(from.saturating_add(step)));

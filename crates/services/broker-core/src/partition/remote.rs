@@ -76,6 +76,11 @@ impl Partition {
         self.inner.lock().remote_producers = (!producers.is_empty()).then(|| (start, producers.clone()));
     }
 
+    /// Follower: what the leader has sent for the restart.
+    pub fn offered_producers(&self) -> Option<(Offset, Bytes)> {
+        self.inner.lock().remote_producers.clone()
+    }
+
     /// The topic is no longer tiered.
     pub(crate) fn end_tiering(&self) {
         // Without an object store, nothing else ends the wait of an uncleanly elected leader.
@@ -93,16 +98,10 @@ impl Partition {
         let Some((_, producers)) = found.filter(|(end, _)| *end == start) else {
             return;
         };
-        let (topic, number) = (&self.topic, self.key.partition);
         match self.log.local().tiered().adopt_uploaded_producers(&producers) {
-            Ok(true) => {}
-            Ok(false) => self
-                .context
-                .report_missing_producers(self.key, &"damaged snapshot"),
+            Ok(is_intact) => self.context.record_producers(self.key, &self.topic, is_intact),
             // Either the log is out of service, or it has the producers in memory and its next checkpoint stores them.
-            Err(error) => {
-                warn!(%topic, partition = number, %error, "cannot take over the producers before the log start");
-            }
+            Err(error) => warn!(partition = %self.key, %error, "cannot take over the earlier producers"),
         }
     }
 

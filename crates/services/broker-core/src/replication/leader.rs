@@ -268,7 +268,11 @@ impl Reader<'_> {
                         warn!(partition = %key, %error, "cannot read the producers for a follower, which will retry");
                         answer.error = ErrorCode::KafkaStorageError as i32;
                     }
-                    Err(error) => context.report_missing_producers(key, &error),
+                    Err(error) => {
+                        context.report_missing_producers(key, &error);
+                        // An empty snapshot would mean that there are no earlier producers.
+                        answer.producers = "unusable".into();
+                    }
                 }
                 queue.answer(key, answer);
             };

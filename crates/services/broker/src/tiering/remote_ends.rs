@@ -10,8 +10,10 @@ use bytes::Bytes;
 use strom_broker_core::remote_log::manifests::{ManifestReader, NewestManifest};
 use strom_backup_reader::{BackupError, read_footer};
 use strom_broker_core::partition::Partition;
+use strom_log::inspect::is_producer_snapshot;
 use strom_metadata::PartitionState;
 use strom_object_store::ErrorKind;
+use strom_proto::v1::node_problem::Kind;
 use strom_remote_log::{Manifest, RemoteSegment};
 use strom_tasks::join;
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
@@ -22,11 +24,14 @@ use tracing::{debug, info, warn};
 use super::requests::RequestError;
 use super::{RemoteLogs, local_log};
 
-/// Without an answer in this time, a follower begins at the leader's log start, and knows no earlier producers.
+/// Without an answer in this time, a follower begins at the leader's log start, with the leader's producers.
 const SEARCH_MAX: Duration = Duration::from_secs(20);
 /// The same if the partition has too few in-sync replicas, so that producers wait for this one.
 const URGENT_SEARCH_MAX: Duration = Duration::from_secs(1);
-/// A leader tries again after pauses that grow from the first to the second.
+/// A follower without intact producers stays out of the ISR for this time, twice the longest default of the clients'
+/// `delivery.timeout.ms`. All copies may be damaged, so an unlimited wait could cost the partition a replica for good.
+const PRODUCERS_WAIT_MAX: Duration = Duration::from_secs(600);
+/// A replica tries again after pauses that grow from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// Only uploads of incomplete segments have no producers.
@@ -65,18 +70,23 @@ impl RemoteLogs {
     }
 
     async fn start_follower(&self, key: TopicIdPartition, epoch: LeaderEpoch, start: Option<Offset>) {
-        let searched = tokio::select! {
-            searched = timeout(SEARCH_MAX, self.follower_start(key, start)) => searched,
-            () = self.until_under_min_isr(key) => Ok(Ok(None)),
-        };
-        let found = match searched {
-            Ok(Ok(found)) => found,
-            Ok(Err(error)) => {
-                debug!(partition = %key, %error, "cannot read the end of a log in the object store");
-                None
-            }
-            Err(_) => None,
-        };
+        let clock = self.inner.broker.clock();
+        let (began, mut pause) = (clock.mono(), PAUSE_MIN);
+        let mut found = self.search_once(key, start).await;
+        let (risks, subject) = (self.inner.broker.context().risks(), format!("{key} {}", epoch.get()));
+        while found.is_none()
+            && let Some(partition) = self.inner.broker.partitions().get(key)
+            && partition.leader().1 == epoch
+            && must_wait(start, partition.offered_producers(), clock.mono().since(began))
+        {
+            let (topic, number) = (partition.topic(), key.partition);
+            let detail = format!("the replica of {topic}-{number} waits for it outside the ISR");
+            risks.set(Kind::MissingProducers, &subject, Some(detail));
+            sleep(pause).await;
+            pause = PAUSE_MAX.min(pause * 2);
+            found = self.search_once(key, start).await;
+        }
+        risks.set(Kind::MissingProducers, &subject, None);
         let Some(partition) = self.inner.broker.partitions().get(key) else {
             return;
         };
@@ -85,6 +95,21 @@ impl RemoteLogs {
         }
         let (start, producers) = found.unzip();
         partition.begin_at_remote_end(epoch, start, producers);
+    }
+
+    async fn search_once(&self, key: TopicIdPartition, start: Option<Offset>) -> Option<(Offset, Bytes)> {
+        let searched = tokio::select! {
+            searched = timeout(SEARCH_MAX, self.follower_start(key, start)) => searched,
+            () = self.until_under_min_isr(key) => Ok(Ok(None)),
+        };
+        match searched {
+            Ok(Ok(found)) => found,
+            Ok(Err(error)) => {
+                debug!(partition = %key, %error, "cannot read the end of a log in the object store");
+                None
+            }
+            Err(_) => None,
+        }
     }
 
     async fn until_under_min_isr(&self, key: TopicIdPartition) {
@@ -201,6 +226,12 @@ impl RemoteLogs {
     }
 }
 
+/// Whether a follower must not restart at `start` yet, because the producers that the leader has `offered` are unusable.
+fn must_wait(start: Option<Offset>, offered: Option<(Offset, Bytes)>, waited: Duration) -> bool {
+    waited < PRODUCERS_WAIT_MAX
+        && offered.is_some_and(|(offset, bytes)| start == Some(offset) && !is_producer_snapshot(&bytes))
+}
+
 fn is_under_min_isr(state: &PartitionState) -> bool {
     usize::try_from(state.min_isr_in_force()).is_ok_and(|min_isr| state.isr.len() < min_isr)
 }
@@ -231,9 +262,23 @@ async fn first_producers(
                 None
             }
         };
-        if let Some(producers) = producers {
+        if let Some(producers) = producers.filter(|bytes| is_producer_snapshot(bytes)) {
             return Ok(Some((segment.end_offset, producers)));
         }
     }
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_with_unusable_producers_waits_until_their_retries_have_ended() {
+        let unusable = || Some((7, Bytes::from_static(b"unusable")));
+        assert!(must_wait(Some(7), unusable(), Duration::ZERO));
+        assert!(!must_wait(Some(7), unusable(), PRODUCERS_WAIT_MAX));
+        assert!(!must_wait(None, unusable(), Duration::ZERO));
+        assert!(!must_wait(Some(7), None, Duration::ZERO));
+    }
 }

@@ -52,7 +52,7 @@ impl AsRef<[u8]> for CountedProducers {
     }
 }
 
-/// Why a follower gets no producers. It waits only if a retry can help, since the partition lacks a replica meanwhile.
+/// Why a follower gets no producers. Unless a retry can help, it then looks for them in the object store.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProducersError {
     #[error(transparent)]
