@@ -131,9 +131,7 @@ impl PartitionTrash {
 
     /// Whether uncompacted records have left the trash since the source was chosen. Their offsets can still be read.
     pub fn has_lost_originals(&self, reason: Reason, source: &v1::TrashSource) -> bool {
-        reason == Reason::Compacted
-            && source.entry_id != 0
-            && self.source_entry(source).is_none()
+        reason == Reason::Compacted && source.entry_id != 0 && self.source_entry(source).is_none()
     }
 
     fn source_entry(&self, source: &v1::TrashSource) -> Option<&DirectoryEntry> {
@@ -208,7 +206,8 @@ impl PartitionTrash {
                 Reason::Compacted => start,
                 _ => first.entry.original_start.min(start),
             },
-            has_gaps: lacks_originals(&first.entry),
+            has_gaps: lacks_originals(&first.entry)
+                || (first.entry.follows_eviction && self.bucket_range(reason).is_none()),
             ..entry_copy(first)
         };
         for (held, end) in deleted {

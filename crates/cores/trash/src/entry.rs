@@ -36,6 +36,8 @@ pub struct TrashEntry {
     pub retention_ms: u64,
     /// The topic's retention or cleanup policy had just changed, so the entry never becomes routine.
     pub follows_config_change: bool,
+    /// Earlier records that were deleted for the same reason have been evicted before their deadline.
+    pub follows_eviction: bool,
 }
 
 #[cfg(test)]
@@ -61,6 +63,7 @@ mod tests {
                 deleted_uptime_ms: 0,
                 retention_ms: 86_400_000,
                 follows_config_change: false,
+                follows_eviction: false,
             }
         }
     }

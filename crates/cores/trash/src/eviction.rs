@@ -1,14 +1,14 @@
 //! The contents of one directory's trash, and when they leave it: by age, for disk space, or because there are too many.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::ops::RangeBounds;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Range, RangeBounds};
 
 use strom_types::{Offset, TopicIdPartition};
 
 use crate::entry::{EntryId, Reason, TrashEntry};
 
-/// How long a routine entry stays at most.
+/// How long a routine cut stays at most.
 pub const ROUTINE_MS: u64 = 3_600_000;
 /// Limits the memory and the inodes that one directory's trash uses.
 pub const ENTRIES_MAX: usize = 100_000;
@@ -95,7 +95,7 @@ pub struct Eviction {
 pub struct EvictionGoal {
     /// `None` if nothing expires.
     pub uptime_ms: Option<u64>,
-    /// Only routine entries expire.
+    /// Only routine cuts expire.
     pub is_paused: bool,
     pub bytes: u64,
     pub entries: usize,
@@ -107,15 +107,27 @@ pub struct EvictionGoal {
 #[derive(Clone, Copy, Debug)]
 pub struct RankedEntry<'a> {
     pub stored: &'a StoredEntry,
+    /// It is evicted first.
     pub is_routine: bool,
+    /// A restore reads it, so its segments that are no longer pinned have been copied.
+    is_being_restored: bool,
     /// Number of later entries of the partition.
     successors: usize,
 }
 
 impl RankedEntry<'_> {
+    /// A move may have left the only good copy, so it keeps the full retention.
+    fn is_routine_cut(&self) -> bool {
+        self.is_routine && self.stored.entry.reason != Reason::Moved
+    }
+
     /// The uptime at which the entry expires.
     pub fn deadline_ms(&self) -> u64 {
-        let limit = if self.is_routine { ROUTINE_MS } else { u64::MAX };
+        let limit = if self.is_routine_cut() {
+            ROUTINE_MS
+        } else {
+            u64::MAX
+        };
         let entry = &self.stored.entry;
         entry
             .deleted_uptime_ms
@@ -123,14 +135,15 @@ impl RankedEntry<'_> {
     }
 
     fn has_expired(&self, goal: &EvictionGoal) -> bool {
-        (self.is_routine || !goal.is_paused) && goal.uptime_ms.is_some_and(|now| now >= self.deadline_ms())
+        (self.is_routine_cut() || !goal.is_paused)
+            && goal.uptime_ms.is_some_and(|now| now >= self.deadline_ms())
     }
 }
 
 #[derive(Debug, Default)]
 struct PartitionEntries {
     /// Oldest first.
-    ids: Vec<EntryId>,
+    ids: BTreeSet<EntryId>,
     log_end: Offset,
 }
 
@@ -139,19 +152,18 @@ struct PartitionEntries {
 pub struct TrashContents {
     entries: BTreeMap<EntryId, StoredEntry>,
     partitions: BTreeMap<TopicIdPartition, PartitionEntries>,
-    /// For each partition, the next offset of each restore.
-    pins: BTreeMap<TopicIdPartition, BTreeMap<u64, Offset>>,
+    /// For each partition, the offsets that each restore has copied.
+    pins: BTreeMap<TopicIdPartition, BTreeMap<u64, Range<Offset>>>,
 }
 
 impl TrashContents {
     /// The id must be new.
     pub fn insert(&mut self, entry: TrashEntry) {
         let partition = self.partitions.entry(entry.partition).or_default();
-        let at = partition.ids.partition_point(|id| *id < entry.id);
-        if at == partition.ids.len() {
+        if partition.ids.last().is_none_or(|last| *last < entry.id) {
             partition.log_end = entry.log_end;
         }
-        partition.ids.insert(at, entry.id);
+        partition.ids.insert(entry.id);
         self.entries.insert(
             entry.id,
             StoredEntry {
@@ -164,7 +176,7 @@ impl TrashContents {
     pub fn remove(&mut self, id: EntryId) -> Option<StoredEntry> {
         let stored = self.entries.remove(&id)?;
         let partition = self.partitions.entry(stored.entry.partition).or_default();
-        partition.ids.retain(|other| *other != id);
+        partition.ids.remove(&id);
         if partition.ids.is_empty() {
             self.partitions.remove(&stored.entry.partition);
         }
@@ -205,7 +217,8 @@ impl TrashContents {
     }
 
     pub fn pin(&mut self, partition: TopicIdPartition, pin: u64, from: Offset) {
-        self.pins.entry(partition).or_default().insert(pin, from);
+        let pins = self.pins.entry(partition).or_default();
+        pins.entry(pin).or_insert(from..from).end = from;
     }
 
     pub fn unpin(&mut self, partition: TopicIdPartition, pin: u64) {
@@ -219,12 +232,28 @@ impl TrashContents {
     pub fn is_pinned(&self, eviction: &Eviction) -> bool {
         self.get(eviction.entry).is_some_and(|StoredEntry { entry, .. }| {
             // A restore needs its entry until it ends, even if that has no more records for it.
-            let is_needed =
-                |from: &Offset| *from < eviction.end || (eviction.segment.is_none() && eviction.bytes == 0);
+            let is_needed = |copied: &Range<Offset>| {
+                copied.end < eviction.end || (eviction.segment.is_none() && eviction.bytes == 0)
+            };
             self.pins
                 .get(&entry.partition)
                 .is_some_and(|pins| pins.values().any(is_needed))
         })
+    }
+
+    /// The entry at which a restore begins instead, if this eviction takes records from it early.
+    pub fn left_incomplete_by(&self, eviction: &Eviction) -> Option<EntryId> {
+        let evicted = &self.get(eviction.entry)?.entry;
+        if !eviction.is_early || !matches!(evicted.reason, Reason::StartAdvanced | Reason::Compacted) {
+            return None;
+        }
+        let ids = self.partitions.get(&evicted.partition)?.ids.range(evicted.id..);
+        ids.copied()
+            .skip(usize::from(eviction.segment.is_none()))
+            .find(|id| {
+                self.get(*id)
+                    .is_some_and(|next| next.entry.reason == evicted.reason)
+            })
     }
 
     pub fn pinned_bytes(&self) -> u64 {
@@ -244,6 +273,15 @@ impl TrashContents {
             let (mut has_unusual_cut, mut needed_end) = (false, Offset::MIN);
             for (stored, successors) in self.of(*partition).zip((0..entries.ids.len()).rev()) {
                 let entry = &stored.entry;
+                // Its first segment may have the last records of such a cut.
+                let ends_cut = stored.segments.range(..needed_end).next().is_some();
+                let first_end = if ends_cut { needed_end } else { entry.offsets.end };
+                // A restore of compacted records fails without its first entry.
+                let is_being_restored = matches!(entry.reason, Reason::StartAdvanced | Reason::TopicDeleted)
+                    && self
+                        .pins
+                        .get(partition)
+                        .is_some_and(|pins| pins.values().any(|copied| copied.start < first_end));
                 let is_routine = match entry.reason {
                     Reason::StartAdvanced | Reason::Compacted => {
                         let received = entries.log_end.saturating_sub(entry.log_end);
@@ -251,8 +289,7 @@ impl TrashContents {
                         has_unusual_cut |= entry.follows_config_change || received < deleted;
                         !has_unusual_cut
                     }
-                    // Its first segment may have the last records of such a cut.
-                    Reason::Moved => stored.segments.range(..needed_end).next().is_none(),
+                    Reason::Moved => !ends_cut,
                     _ => false,
                 };
                 if entry.reason == Reason::StartAdvanced && !is_routine {
@@ -261,6 +298,7 @@ impl TrashContents {
                 ranked.push(RankedEntry {
                     stored,
                     is_routine,
+                    is_being_restored,
                     successors,
                 });
             }
@@ -268,7 +306,7 @@ impl TrashContents {
         ranked
     }
 
-    /// What to remove, in order: expired entries, then routine ones, then the oldest.
+    /// What to remove, in order: expired entries, routine ones, what a restore has copied, and then the oldest.
     pub fn evictions(&self, goal: &EvictionGoal) -> Vec<Eviction> {
         let (mut due, mut others): (Vec<_>, Vec<_>) = self
             .ranked(..)
@@ -296,7 +334,7 @@ impl TrashContents {
         let mut evictions: Vec<_> = due.iter().flat_map(steps).collect();
         let mut freed: u64 = evictions.iter().map(|step| step.bytes).sum();
         if freed < goal.bytes {
-            others.sort_by_key(|entry| (!entry.is_routine, entry.stored.entry.id));
+            others.sort_by_key(|entry| (!entry.is_routine, !entry.is_being_restored, entry.stored.entry.id));
             for step in others.iter().flat_map(steps) {
                 evictions.push(step);
                 freed += step.bytes;
@@ -386,5 +424,34 @@ mod tests {
             (1, Reason::StartAdvanced, 1, 2),
         ]);
         assert_eq!(evicted(&contents, |goal| goal.entries = 1), [2]);
+    }
+
+    #[test]
+    fn a_moved_log_keeps_the_full_retention() {
+        let contents = contents(&[(0, Reason::Moved, 0, 10)]);
+        assert!(evicted(&contents, |goal| goal.uptime_ms = Some(ROUTINE_MS)).is_empty());
+    }
+
+    #[test]
+    fn copied_segments_go_before_other_deletions() {
+        let mut contents = contents(&[(0, Reason::TopicDeleted, 0, 10), (1, Reason::TopicDeleted, 0, 30)]);
+        for from in [0, 15] {
+            contents.pin(contents.partitions()[1], 1, from);
+        }
+        assert_eq!(evicted(&contents, |goal| goal.bytes = 99), [2, 1]);
+    }
+
+    #[test]
+    fn an_early_eviction_leaves_the_rest_of_the_cuts_incomplete() {
+        let contents = contents(&[
+            (0, Reason::StartAdvanced, 0, 20),
+            (0, Reason::StartAdvanced, 20, 30),
+        ]);
+        let steps = contents.evictions(&EvictionGoal {
+            bytes: 99,
+            ..EvictionGoal::default()
+        });
+        let marked = Vec::from_iter(steps.iter().map(|step| contents.left_incomplete_by(step)));
+        assert_eq!(marked, [Some(EntryId(1)), Some(EntryId(2)), None]);
     }
 }

@@ -38,6 +38,40 @@ impl PurgeScope {
     }
 }
 
+/// Finds the purges of a topic among many. A purge of all topics comes with one for each topic.
+#[derive(Debug)]
+pub struct PurgeScopes(BTreeMap<Option<TopicId>, Vec<PurgeScope>>);
+
+impl PurgeScopes {
+    pub fn new(scopes: impl IntoIterator<Item = PurgeScope>) -> Self {
+        let mut by_topic = BTreeMap::<_, Vec<_>>::new();
+        for scope in scopes {
+            by_topic.entry(scope.topic).or_default().push(scope);
+        }
+        PurgeScopes(by_topic)
+    }
+
+    pub fn covering(&self, topic: TopicId) -> impl Iterator<Item = &PurgeScope> {
+        [self.0.get(&None), self.0.get(&Some(topic))]
+            .into_iter()
+            .flatten()
+            .flatten()
+    }
+
+    pub fn covers(&self, topic: TopicId) -> bool {
+        self.covering(topic).next().is_some()
+    }
+
+    pub fn is_final_for(&self, topic: TopicId) -> bool {
+        self.covering(topic).any(|scope| scope.is_final_for(topic))
+    }
+
+    pub fn removes(&self, entry: &TrashEntry) -> bool {
+        self.covering(entry.partition.topic_id)
+            .any(|scope| scope.removes(entry))
+    }
+}
+
 impl Purges {
     /// Ignores records with an invalid topic id, which must not be taken for all topics.
     pub fn new(records: impl IntoIterator<Item = v1::TrashPurgeRecord>) -> Self {

@@ -3,6 +3,7 @@
 //! Only this module removes or shortens files with records. `strom_trash` decides what stays. If the trash fails, the
 //! records are destroyed, and the deletion succeeds. Callers may hold a log's locks, so the trash never takes one.
 
+mod defaults;
 pub(crate) mod destruction;
 mod eviction;
 mod intake;
@@ -10,7 +11,7 @@ mod names;
 mod purging;
 pub(crate) mod reading;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::io;
 use std::ops::RangeBounds;
@@ -53,7 +54,7 @@ impl Disposal {
 /// What the cluster's metadata means for the trash.
 #[derive(Clone)]
 pub struct TrashPolicy {
-    /// Only routine entries expire.
+    /// Only routine cuts expire.
     pub is_paused: bool,
     pub purges: Arc<Purges>,
     /// What happens to a stray or damaged log that is no longer needed.
@@ -85,6 +86,8 @@ struct TrashState {
     policy: Option<TrashPolicy>,
     /// The purges that this directory has seen, by id.
     purges: BTreeMap<u64, PurgeProgress>,
+    /// The unopened and damaged logs that deferred purges wait for.
+    awaited_logs: BTreeSet<TopicIdPartition>,
     next_id: u64,
     next_pin: u64,
     /// Entries whose folders have not been listed yet.
@@ -97,6 +100,7 @@ struct TrashState {
     cursors: HashMap<EntryId, LogPosition>,
     /// The uptime at recent changes of a topic's retention or cleanup policy.
     config_changes: HashMap<TopicId, u64>,
+    defaults: defaults::RetentionDefaults,
     stored_uptime_ms: Option<u64>,
     /// The uptime at which the deadlines are checked next.
     next_check_ms: u64,
@@ -118,7 +122,7 @@ impl TrashState {
                 .insert(scope.id, PurgeProgress::new(scope, Some(is_done)));
         } else if uptime_ms.is_some() {
             self.stored_uptime_ms = uptime_ms;
-        } else {
+        } else if !self.defaults.load(&found.name) {
             self.leftovers.push(found);
         }
     }
@@ -158,11 +162,14 @@ impl Trash {
     /// deletions of the same metadata.
     pub fn follow(&self, policy: TrashPolicy) {
         let state = &mut *self.state.lock();
-        for scope in policy.purges.scopes(EntryId(state.next_id)) {
-            state
-                .purges
-                .entry(scope.id)
-                .or_insert_with(|| PurgeProgress::new(scope, None));
+        let known = state.policy.as_ref().map(|old| &old.purges);
+        if known.is_none_or(|known| !Arc::ptr_eq(known, &policy.purges)) {
+            for scope in policy.purges.scopes(EntryId(state.next_id)) {
+                state
+                    .purges
+                    .entry(scope.id)
+                    .or_insert_with(|| PurgeProgress::new(scope, None));
+            }
         }
         if state
             .policy
@@ -194,7 +201,7 @@ impl Trash {
         let (state, now) = (self.state.lock(), self.uptime_ms());
         let purges = state.pending_scopes();
         let mut entries: Vec<_> = (state.contents.ranked(partitions).iter())
-            .filter(|ranked| !purges.iter().any(|purge| purge.removes(&ranked.stored.entry)))
+            .filter(|ranked| !purges.removes(&ranked.stored.entry))
             .filter_map(|ranked| {
                 Some((
                     ranked.stored.readable()?,
@@ -228,13 +235,11 @@ impl Trash {
         self.evicted_early_bytes.load(Ordering::Relaxed)
     }
 
-    /// The ids of the purges whose records may still be somewhere in the directory.
+    /// The ids of the purges that the directory is working on. `LogDir::unpurged_logs` lists what the others have left.
     pub fn pending_purges(&self) -> Vec<u64> {
-        self.state
-            .lock()
-            .pending_scopes()
+        self.unfinished_purges()
             .iter()
-            .map(|scope| scope.id)
+            .map(|purge| purge.scope.id)
             .collect()
     }
 

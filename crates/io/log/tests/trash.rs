@@ -423,3 +423,53 @@ fn a_final_purge_removes_kept_and_damaged_logs() {
     complete_purges(&dir);
     assert!(!(0..22).any(|offset| grep(&disk, &root(), offset)));
 }
+
+#[test]
+fn a_purge_reports_the_logs_that_it_leaves_and_resumes_when_one_opens() {
+    let (disk, dir, log) = filled();
+    log.set_log_start_offset(9).unwrap();
+    dir.close(BrokerEpoch(1)).unwrap();
+    let (dir, _) = on(&disk, manual());
+    dir.trash().follow(purge(false, 9));
+    complete_purges(&dir);
+    assert_eq!(dir.unpurged_logs().unwrap().len(), 1);
+    dir.log(id(0), "orders", config()).unwrap();
+    for _ in 0..3 {
+        dir.housekeep().unwrap();
+        write_and_flush(&dir);
+    }
+    assert!(dir.unpurged_logs().unwrap().is_empty() && !grep(&disk, &root(), 8));
+    dir.damaged().set_aside(id(0), LeaderEpoch(1)).unwrap();
+    assert_eq!(dir.unpurged_logs().unwrap().len(), 1);
+}
+
+#[test]
+fn a_checkpoint_keeps_the_changes_of_unrecovered_logs() {
+    let (disk, dir, log) = filled();
+    dir.housekeep().unwrap();
+    log.set_log_start_offset(3).unwrap();
+    log.truncate_to(8).unwrap();
+    let disk = disk.after_kill();
+    let (dir, _) = on(&disk, manual());
+    fill(&dir, 1);
+    dir.housekeep().unwrap();
+    let (dir, _) = on(&disk.after_kill(), manual());
+    let extent = dir.log(id(0), "orders", config()).unwrap().extent();
+    assert_eq!((extent.start, extent.end), (3, 8));
+}
+
+#[test]
+fn other_defaults_after_a_restart_are_a_config_change() {
+    let mut disk = filled().0;
+    for (start, defaults) in (1..).zip(["week", "week", "hour", "hour"]) {
+        disk = disk.after_kill();
+        let (dir, _) = on(&disk, manual());
+        dir.trash().record_defaults(defaults);
+        dir.trash().follow(policy(None));
+        let log = dir.log(id(0), "orders", config()).unwrap();
+        dir.housekeep().unwrap();
+        log.set_log_start_offset(start).unwrap();
+        let (entry, _) = dir.trash().entries().pop().unwrap();
+        assert_eq!(entry.follows_config_change, defaults == "hour");
+    }
+}

@@ -23,6 +23,7 @@ fn held(id: u64, reason: Reason, offsets: Range<Offset>) -> DirectoryEntry {
         deleted_uptime_ms: 0,
         retention_ms: 1,
         follows_config_change: false,
+        follows_eviction: false,
     };
     DirectoryEntry {
         dir: 0,
@@ -302,4 +303,11 @@ fn copies_have_only_records_of_the_current_history() {
         model.discard(Reason::TopicDeleted, model.start..model.end());
         model.check(None, seed);
     }
+}
+
+#[test]
+fn the_rest_of_an_evicted_cut_is_incomplete() {
+    let mut trash = trash(&[(Reason::StartAdvanced, 10..20)], Some(20..30));
+    trash.entries[0].entry.follows_eviction = true;
+    assert_eq!(extents(&trash), [(10, 20, 30, true)]);
 }

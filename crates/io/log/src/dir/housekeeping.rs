@@ -1,5 +1,6 @@
 //! Housekeeping: writes checkpoints, deletes files, trims the tail cache, and notices when a full disk has space again.
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,10 +11,11 @@ use strom_locks::{Condvar, Mutex};
 use super::Inner;
 use super::purging::PurgeBackoff;
 use crate::error::{LogError, is_out_of_handles};
+use crate::format::leader_epoch_checkpoint::{EPOCH_FILE, EPOCH_FILE_BYTES_MAX, LeaderEpochCheckpoint};
 use crate::format::log_checkpoint::{CHECKPOINT_FILE, Checkpoint};
-use crate::log::LogCheckpoint;
 use crate::log::shared::DirShared;
-use crate::storage::replace_file;
+use crate::log::{Log, LogCheckpoint};
+use crate::storage::{read_file, replace_file};
 use crate::trash::destruction::destroy_dir;
 
 /// If fewer bytes than this were appended, a checkpoint can wait longer. Recovery then has little to scan, while the
@@ -207,7 +209,7 @@ impl Inner {
         let mut release = Some(shared.wal.everything());
         let logs: Vec<_> = self.logs.read().values().cloned().collect();
         let (mut entries, mut staged) = (Vec::new(), Vec::new());
-        let (mut is_due, mut is_complete) = (closing, true);
+        let (mut is_due, mut is_complete) = (closing, closing || !self.awaits_recovery(shared, &logs));
         for log in logs {
             let taken = match log.checkpoint(closing) {
                 Err(error) if !closing => {
@@ -264,6 +266,24 @@ impl Inner {
         }
         self.checkpoint_stale.store(false, Ordering::Relaxed);
         Ok(seq)
+    }
+
+    /// Whether a log that is not `open` may have a change that only its epoch file records. Under a new sequence, the next
+    /// process would take that change for a part of the checkpoint, and ignore it.
+    fn awaits_recovery(&self, shared: &DirShared, open: &[Arc<Log>]) -> bool {
+        let open: HashSet<_> = open.iter().map(|log| log.id()).collect();
+        let ids = Vec::from_iter(self.on_disk.lock().keys().copied());
+        ids.into_iter().filter(|id| !open.contains(id)).any(|id| {
+            let path = shared.path.join(id.to_string()).join(EPOCH_FILE);
+            let Ok(bytes) = read_file(&*shared.storage, &path, EPOCH_FILE_BYTES_MAX) else {
+                return true;
+            };
+            let file = bytes.and_then(|bytes| LeaderEpochCheckpoint::decode_for(id, &bytes));
+            file.is_some_and(|file| {
+                file.checkpoint_seq >= shared.checkpoints.loaded_seq()
+                    && file.recovery_cap.or(file.log_start).or(file.reset_at).is_some()
+            })
+        })
     }
 
     /// Removes logs from the checkpoint file after their directories were renamed, and makes the renames durable.

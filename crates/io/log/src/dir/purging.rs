@@ -1,14 +1,15 @@
 //! Carries out purges, until no file of the directory has the purged records. Each step can be repeated.
 
+use std::collections::HashSet;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use strom_trash::purges::PurgeScope;
+use strom_trash::purges::PurgeScopes;
 use strom_types::{TopicId, TopicIdPartition};
 
-use super::Inner;
+use super::{Inner, LogDir};
 use crate::compaction::{CompactionControl, CompactionError, erase_deleted};
 use crate::error::LogError;
 use crate::log::shared::DirShared;
@@ -28,9 +29,36 @@ pub(super) struct PurgeBackoff {
     next: Instant,
 }
 
+impl LogDir {
+    /// The logs that may still have purged records: possible last copies that are set aside, and logs that are unopened or
+    /// damaged. Reads from the disk.
+    pub fn unpurged_logs(&self) -> io::Result<Vec<(TopicId, PathBuf)>> {
+        let awaited = self.trash().awaited_logs().into_iter();
+        let mut logs = Vec::from_iter(awaited.map(|id| (id.topic_id, self.path().join(id.to_string()))));
+        if let Some(scopes) = self.trash().current_purges() {
+            logs.extend(
+                set_aside_logs(&self.shared)?
+                    .into_iter()
+                    .filter(|(topic, _)| scopes.covers(*topic)),
+            );
+        }
+        Ok(logs)
+    }
+}
+
 impl Inner {
+    /// Whether the log exists, but is unopened or damaged. Only its recovery shows where it starts.
+    fn is_out_of_service(&self, id: TopicIdPartition) -> bool {
+        let log = self.logs.read().get(&id).cloned();
+        log.is_none_or(|log| log.quarantined().is_some()) && self.on_disk.lock().contains_key(&id)
+    }
+
     pub(super) fn continue_purges(&self, shared: &DirShared) {
         let mut backoff = self.housekeeper.purge_backoff.lock();
+        let awaited = shared.trash.awaited_logs();
+        if !awaited.iter().all(|id| self.is_out_of_service(*id)) {
+            shared.trash.resume_purges();
+        }
         let pending = shared.trash.unfinished_purges();
         let purges: Vec<_> = pending
             .iter()
@@ -75,60 +103,50 @@ impl PurgeAttempt<'_> {
         let stored = purges
             .iter()
             .try_for_each(|purge| trash.store_purge(&purge.scope, false));
-        trash.remove_purged(&purges).and(stored).map_err(failed)?;
+        let scopes = PurgeScopes::new(purges.iter().map(|purge| purge.scope));
+        trash.remove_purged(&scopes).and(stored).map_err(failed)?;
         let mark = shared.wal.erasure_mark();
         self.checkpoint()?;
-        purges.retain(|purge| self.erase_from_logs(&purge.scope));
-        for purge in &purges {
-            self.remove_set_aside(&purge.scope).map_err(failed)?;
-            trash.erase_from_later_entries(&purge.scope).map_err(failed)?;
-        }
+        let ids = Vec::from_iter(self.inner.on_disk.lock().keys().copied());
+        let covered = ids.into_iter().filter(|id| scopes.covers(id.topic_id));
+        let (skipped, open): (Vec<_>, Vec<_>) = covered.partition(|id| self.inner.is_out_of_service(*id));
+        let waiting = self.erase_from_logs(open, &scopes);
+        purges.retain(|purge| !waiting.contains(&purge.scope.id));
+        let scopes = PurgeScopes::new(purges.iter().map(|purge| purge.scope));
+        self.remove_set_aside(&scopes).map_err(failed)?;
+        trash.erase_from_later_entries(&scopes).map_err(failed)?;
         if purges.is_empty() || !shared.wal.erase(mark).map_err(|error| shared.fail_with(error))? {
             return Ok(());
         }
         shared.sync_all()?;
-        purges
-            .iter()
-            .try_for_each(|purge| trash.finish_purge(purge))
-            .map_err(failed)
+        trash.finish_purges(&purges, &skipped).map_err(failed)
     }
 
-    /// Releases the write-ahead log, and removes the segments below the log starts. While logs wait for their recovery,
-    /// this is left to the regular checkpoints.
+    /// Releases the write-ahead log, and removes the segments below the log starts.
     fn checkpoint(&self) -> Result<(), LogError> {
-        let open = self.inner.logs.read().len();
-        if self.inner.on_disk.lock().len() > open {
-            return Ok(());
-        }
         self.inner.checkpoint_stale.store(true, Ordering::Relaxed);
         self.inner.checkpoint(self.shared, false).map(drop)
     }
 
-    /// Returns whether all logs are done.
-    fn erase_from_logs(&self, scope: &PurgeScope) -> bool {
-        let mut ids = Vec::from_iter(
-            self.inner
-                .on_disk
-                .lock()
-                .keys()
-                .copied()
-                .filter(|id| scope.covers(id.topic_id)),
-        );
+    /// Returns the ids of the purges that need another attempt.
+    fn erase_from_logs(&self, mut ids: Vec<TopicIdPartition>, scopes: &PurgeScopes) -> HashSet<u64> {
         // The log of a deleted topic is about to be removed, or set aside.
         ids.retain(|id| {
             self.shared.is_closing()
-                || scope.is_final_for(id.topic_id)
+                || scopes.is_final_for(id.topic_id)
                 || !self.erase_from_log(*id).unwrap_or_else(|error| {
                     tracing::warn!(partition = %id, %error, "cannot erase purged records; it will be retried");
                     false
                 })
         });
-        ids.is_empty()
+        ids.iter()
+            .flat_map(|id| scopes.covering(id.topic_id))
+            .map(|scope| scope.id)
+            .collect()
     }
 
     fn erase_from_log(&self, id: TopicIdPartition) -> Result<bool, CompactionError> {
         let Some(log) = self.inner.logs.read().get(&id).cloned() else {
-            // Only its recovery shows where the log starts.
             return Ok(false);
         };
         self.inner.flusher.close_idle_files();
@@ -154,22 +172,33 @@ impl PurgeAttempt<'_> {
     }
 
     /// Possible last copies are removed only if their topic is deleted.
-    fn remove_set_aside(&self, scope: &PurgeScope) -> io::Result<()> {
-        let (storage, kept) = (&*self.shared.storage, self.shared.path.join(KEPT_FOLDER));
+    fn remove_set_aside(&self, scopes: &PurgeScopes) -> io::Result<()> {
+        let storage = &*self.shared.storage;
+        let mut logs = set_aside_logs(self.shared)?;
+        logs.retain(|(topic, _)| scopes.is_final_for(*topic));
         let contents = list_partitions(storage, &self.shared.path).map_err(io::Error::other)?;
-        let mut paths = [contents.strays, contents.damaged].concat();
-        paths.extend(
-            list_if_exists(storage, &kept)?
-                .iter()
-                .filter(|log| log.is_dir)
-                .map(|log| kept.join(&log.name)),
-        );
-        paths.retain(|path| topic_of(path).is_some_and(|topic| scope.is_final_for(topic)));
-        paths
-            .iter()
+        logs.iter()
+            .map(|(_, path)| path)
             .chain(&contents.trash)
             .try_for_each(|path| destroy_dir(storage, path))
     }
+}
+
+/// Stray, damaged and kept logs.
+fn set_aside_logs(shared: &DirShared) -> io::Result<Vec<(TopicId, PathBuf)>> {
+    let (storage, kept) = (&*shared.storage, shared.path.join(KEPT_FOLDER));
+    let contents = list_partitions(storage, &shared.path).map_err(io::Error::other)?;
+    let mut paths = [contents.strays, contents.damaged].concat();
+    paths.extend(
+        list_if_exists(storage, &kept)?
+            .iter()
+            .filter(|log| log.is_dir)
+            .map(|log| kept.join(&log.name)),
+    );
+    Ok(paths
+        .into_iter()
+        .filter_map(|path| Some((topic_of(&path)?, path)))
+        .collect())
 }
 
 /// The folder of dropped records begins with the topic's name, which may look like an id. Its id comes last.

@@ -81,6 +81,9 @@ impl Trash {
             )
         };
         let is_enabled = policy.as_ref().is_some_and(|policy| policy.is_enabled);
+        if is_enabled {
+            self.store_defaults(now);
+        }
         let space = (is_enabled || count > 0)
             .then(|| self.space(reserve))
             .and_then(Result::ok);
@@ -173,7 +176,12 @@ impl Trash {
         for eviction in &evictions {
             // A restore may have begun meanwhile.
             if goal.ignores_pins || !self.state.lock().contents.is_pinned(eviction) {
+                let rest = self.state.lock().contents.left_incomplete_by(eviction);
                 let bytes = self.carry_out(eviction);
+                if let Some((id, folder)) = rest.and_then(|id| Some((id, self.folder_of(id)?))) {
+                    self.record_eviction(id);
+                    let _ = self.storage.open(&folder.join(names::EVICTION_MARK), true);
+                }
                 early_bytes += if eviction.is_early { bytes } else { 0 };
             }
             if self.is_stopped.load(Ordering::Relaxed) {

@@ -11,7 +11,7 @@ use strom_trash::{EntryId, Reason, TrashEntry};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs, validate_topic_name};
 
 use super::destruction::{destroy_file, destroy_segment};
-use super::names::{PARTIAL_FILE, TOPIC_SUFFIX};
+use super::names::{EVICTION_MARK, PARTIAL_FILE, TOPIC_SUFFIX};
 use super::{Disposal, INDEX_BITS, Trash, TrashState, list_if_exists, unix_ms};
 use crate::error::is_out_of_handles;
 use crate::partition_dirs::{TRASH_SUFFIX, read_topic_in};
@@ -68,7 +68,9 @@ impl Trash {
             deleted_at: WallMs(unix_ms()),
             deleted_uptime_ms: now,
             retention_ms,
-            follows_config_change: changed.is_some_and(|at| now.saturating_sub(*at) < ROUTINE_MS),
+            follows_config_change: changed.is_some_and(|at| now.saturating_sub(*at) < ROUTINE_MS)
+                || state.defaults.have_just_changed(now),
+            follows_eviction: false,
         };
         if let Some(purge) = state
             .policy
@@ -205,6 +207,12 @@ impl Trash {
         }
     }
 
+    pub(super) fn record_eviction(&self, id: EntryId) {
+        if let Some(stored) = self.state.lock().contents.get_mut(id) {
+            stored.entry.follows_eviction = true;
+        }
+    }
+
     pub(super) fn folder_of(&self, id: EntryId) -> Option<PathBuf> {
         self.state
             .lock()
@@ -252,6 +260,8 @@ impl Trash {
                 state.cached.push(path);
             } else if let Some(name) = file.name.strip_suffix(TOPIC_SUFFIX) {
                 topic = validate_topic_name(name).is_ok().then(|| Arc::<str>::from(name));
+            } else if file.name == EVICTION_MARK {
+                self.record_eviction(id);
             } else if file.name == PARTIAL_FILE || file.name.ends_with(TRASH_SUFFIX) {
                 destroy_file(&*self.storage, &path)?;
             }

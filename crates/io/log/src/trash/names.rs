@@ -11,6 +11,8 @@ use strom_types::{LeaderEpoch, TopicId, WallMs};
 pub(super) const TOPIC_SUFFIX: &str = ".topic";
 /// A segment that is being copied into an entry.
 pub(super) const PARTIAL_FILE: &str = "partial";
+/// An empty file in an entry, for `TrashEntry::follows_eviction`.
+pub(super) const EVICTION_MARK: &str = "follows-eviction";
 
 fn with_crc(text: &str) -> String {
     format!("{text}.{:08x}", crc32c::crc32c(text.as_bytes()))
@@ -63,6 +65,7 @@ pub(super) fn parse_entry(name: &str) -> Option<TrashEntry> {
         deleted_uptime_ms: next(fields)?,
         retention_ms: next(fields)?,
         follows_config_change: next(fields)?,
+        follows_eviction: false,
     };
     let is_valid = (1..u64::MAX / 2).contains(&id.0) && (0..=parsed.offsets.end).contains(&original_start);
     (is_valid && entry(&parsed) == name).then_some(parsed)
@@ -96,4 +99,12 @@ pub(super) fn uptime(uptime_ms: u64) -> String {
 
 pub(super) fn parse_uptime(name: &str) -> Option<u64> {
     next(&mut fields(name, "uptime")?)
+}
+
+pub(super) fn defaults(checksum: u32) -> String {
+    with_crc(&format!("defaults.{checksum}"))
+}
+
+pub(super) fn parse_defaults(name: &str) -> Option<u32> {
+    next(&mut fields(name, "defaults")?)
 }

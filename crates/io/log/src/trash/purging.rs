@@ -6,7 +6,7 @@ use std::io;
 
 use bytes::Bytes;
 use strom_records::{Batch, MAX_DECOMPRESSED_BYTES, RetainedRecords, retain_records, without_records};
-use strom_trash::purges::PurgeScope;
+use strom_trash::purges::{PurgeScope, PurgeScopes};
 use strom_trash::{EntryId, TrashEntry};
 use strom_types::{Offset, TopicIdPartition};
 
@@ -26,6 +26,8 @@ const HORIZON_MS: i64 = 86_400_000;
 pub(crate) struct PurgeProgress {
     pub(crate) scope: PurgeScope,
     is_done: bool,
+    /// Only unopened or damaged logs are left.
+    is_deferred: bool,
     /// `is_done` on the disk.
     stored: Option<bool>,
     /// How often more records have appeared. An attempt that began earlier has missed them.
@@ -37,6 +39,7 @@ impl PurgeProgress {
         PurgeProgress {
             scope,
             is_done: stored == Some(true),
+            is_deferred: false,
             stored,
             repeats: 0,
         }
@@ -44,17 +47,15 @@ impl PurgeProgress {
 
     pub(super) fn repeat(&mut self) {
         self.is_done = false;
+        self.is_deferred = false;
         self.repeats += 1;
     }
 }
 
 impl TrashState {
-    pub(super) fn pending_scopes(&self) -> Vec<PurgeScope> {
-        self.purges
-            .values()
-            .filter(|purge| !purge.is_done)
-            .map(|purge| purge.scope)
-            .collect()
+    pub(super) fn pending_scopes(&self) -> PurgeScopes {
+        let pending = self.purges.values().filter(|purge| !purge.is_done);
+        PurgeScopes::new(pending.map(|purge| purge.scope))
     }
 
     fn forget_past_purges(&mut self) {
@@ -84,7 +85,7 @@ impl Trash {
             .lock()
             .purges
             .values()
-            .filter(|purge| !purge.is_done)
+            .filter(|purge| !purge.is_done && !purge.is_deferred)
             .copied()
             .collect()
     }
@@ -111,21 +112,49 @@ impl Trash {
         Ok(())
     }
 
-    /// Called once the removals of this attempt are durable.
-    pub(crate) fn finish_purge(&self, attempt: &PurgeProgress) -> io::Result<()> {
-        self.store_purge(&attempt.scope, true)?;
-        let mut state = self.state.lock();
-        state
-            .purges
-            .entry(attempt.scope.id)
-            .and_modify(|purge| purge.is_done = purge.repeats == attempt.repeats);
-        state.forget_past_purges();
+    /// Called once the removals of an attempt are durable. The purges that cover a `skipped` log are deferred.
+    pub(crate) fn finish_purges(
+        &self,
+        attempts: &[PurgeProgress],
+        skipped: &[TopicIdPartition],
+    ) -> io::Result<()> {
+        let topics: HashSet<_> = skipped.iter().flat_map(|id| [None, Some(id.topic_id)]).collect();
+        self.state.lock().awaited_logs.extend(skipped);
+        for attempt in attempts {
+            let is_done = !topics.contains(&attempt.scope.topic);
+            self.store_purge(&attempt.scope, is_done)?;
+            if let Some(purge) = self.state.lock().purges.get_mut(&attempt.scope.id)
+                && purge.repeats == attempt.repeats
+            {
+                (purge.is_done, purge.is_deferred) = (is_done, !is_done);
+            }
+        }
+        self.state.lock().forget_past_purges();
         Ok(())
     }
 
+    pub(crate) fn awaited_logs(&self) -> Vec<TopicIdPartition> {
+        self.state.lock().awaited_logs.iter().copied().collect()
+    }
+
+    pub(crate) fn resume_purges(&self) {
+        let mut state = self.state.lock();
+        state.awaited_logs.clear();
+        for purge in state.purges.values_mut() {
+            purge.is_deferred = false;
+        }
+    }
+
+    /// `None` if the metadata has no purge.
+    pub(crate) fn current_purges(&self) -> Option<PurgeScopes> {
+        let purges = self.state.lock().policy.as_ref()?.purges.clone();
+        let scopes = Vec::from_iter(purges.scopes(EntryId(0)));
+        (!scopes.is_empty()).then(|| PurgeScopes::new(scopes))
+    }
+
     /// Also removes folders that this process does not know.
-    pub(crate) fn remove_purged(&self, purges: &[PurgeProgress]) -> io::Result<()> {
-        let is_purged = |entry: &TrashEntry| purges.iter().any(|purge| purge.scope.removes(entry));
+    pub(crate) fn remove_purged(&self, scopes: &PurgeScopes) -> io::Result<()> {
+        let is_purged = |entry: &TrashEntry| scopes.removes(entry);
         let known = Vec::from_iter(
             self.state
                 .lock()
@@ -156,10 +185,10 @@ impl Trash {
     }
 
     /// A log's first segment may have entered the trash after the purge, before its purged records were erased.
-    pub(crate) fn erase_from_later_entries(&self, scope: &PurgeScope) -> io::Result<()> {
+    pub(crate) fn erase_from_later_entries(&self, scopes: &PurgeScopes) -> io::Result<()> {
         self.measure();
         let partitions = self.state.lock().contents.partitions();
-        for partition in partitions.into_iter().filter(|id| scope.covers(id.topic_id)) {
+        for partition in partitions.into_iter().filter(|id| scopes.covers(id.topic_id)) {
             let floor = self.first_needed(partition);
             let mut segments = Vec::new();
             for stored in self.state.lock().contents.of(partition) {

@@ -74,6 +74,7 @@ fn list_copies(
     let mut reply = describe_dirs(broker, remote.pending_purges);
     let is_bucket_unknown = !remote.problems.is_empty();
     reply.problems.extend(remote.problems);
+    reply.problems.extend(unpurged_logs(broker, image, topic));
     reply.purge_obstacles.extend(remote.purge_obstacles);
     let mut partitions: BTreeMap<TopicIdPartition, PartitionTrash> = BTreeMap::new();
     let dirs = broker.dirs().all().iter().enumerate();
@@ -146,6 +147,28 @@ fn describe_dirs(broker: &Broker, remote_purges: Vec<u64>) -> v1::ListTrashReply
         .pending_purges
         .extend(purges.chain(remote_purges).collect::<BTreeSet<u64>>());
     reply
+}
+
+/// At most one problem for each directory.
+fn unpurged_logs(broker: &Broker, image: &Image, topic: Option<&str>) -> Vec<String> {
+    let is_listed = |id: TopicId| {
+        let name = topic_name(image, id, &PartitionTrash::default());
+        topic.zip(name).is_none_or(|(wanted, name)| wanted == name)
+    };
+    let problems = broker
+        .dirs()
+        .online()
+        .filter_map(|dir| match dir.unpurged_logs() {
+            Ok(mut logs) => {
+                logs.retain(|(id, _)| is_listed(*id));
+                let (first, count) = (logs.first()?.1.display(), logs.len());
+                Some(format!(
+                    "a purge has skipped {first} (1 of {count}), which may be the last copy of other records"
+                ))
+            }
+            Err(error) => Some(format!("cannot list {}: {error}", dir.path().display())),
+        });
+    problems.collect()
 }
 
 fn topic_name(image: &Image, id: TopicId, trash: &PartitionTrash) -> Option<String> {
