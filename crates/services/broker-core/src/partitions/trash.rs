@@ -1,6 +1,7 @@
 //! Passes the metadata to the trash of each log directory, and chooses how removed logs enter it.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::sync::Arc;
 
 use strom_config::{Effective, TopicConfig};
@@ -28,6 +29,16 @@ fn retention_ms(config: &BrokerConfig, image: &Image, topic: TopicId) -> u64 {
         Effective::topic(&own, layers).int(TRASH_RETENTION)
     });
     trash_retention_ms(image, topic, configured)
+}
+
+/// The configs that decide which records are deleted.
+fn limits(config: &TopicConfig) -> impl PartialEq + fmt::Debug + use<> {
+    (
+        config.cleanup_policy,
+        config.retention_ms,
+        config.retention_bytes,
+        config.min_compaction_lag_ms,
+    )
 }
 
 fn stray_disposal(config: &BrokerConfig, image: &Image, key: TopicIdPartition) -> Disposal {
@@ -63,6 +74,14 @@ impl TrashRules {
     /// Pass only metadata with the broker's registration. Older metadata may lack safe mode or a purge.
     pub(super) fn follow(&self, image: &Arc<Image>, lease: &SharedLease) {
         let last = self.followed.lock().clone();
+        if last.is_none() {
+            let defaults = with_layers(&self.config, image, |layers| {
+                TopicConfig::resolve(&Default::default(), layers)
+            });
+            for dir in self.dirs.all() {
+                dir.trash().record_defaults(&format!("{:?}", limits(&defaults)));
+            }
+        }
         let purges = match last {
             Some((last, purges)) if last.has_same_trash(image) => purges,
             _ => Arc::new(Purges::new(image.trash_purges().cloned())),
@@ -90,14 +109,6 @@ impl TrashRules {
 
     /// Call this before a replica gets the `new` config, so that what it then deletes never counts as routine.
     pub(super) fn config_changed(&self, topic: TopicId, old: &TopicConfig, new: &TopicConfig) {
-        let limits = |config: &TopicConfig| {
-            (
-                config.cleanup_policy,
-                config.retention_ms,
-                config.retention_bytes,
-                config.min_compaction_lag_ms,
-            )
-        };
         if limits(old) != limits(new) {
             for dir in self.dirs.all() {
                 dir.trash().record_config_change(topic);
