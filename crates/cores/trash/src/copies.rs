@@ -129,6 +129,14 @@ impl PartitionTrash {
         history.locate(offset..source.end_offset)
     }
 
+    /// From this offset on, the live log has records of leaders that were elected after the restore began.
+    pub fn replaced_from(&self, source: &v1::TrashSource) -> Option<Offset> {
+        let (known, mut epochs) = (source.leader_epoch?, self.live.as_ref()?.epochs.iter());
+        epochs
+            .find(|(epoch, _)| epoch.get() > known)
+            .map(|(_, start)| *start)
+    }
+
     /// Whether uncompacted records have left the trash since the source was chosen. Their offsets can still be read.
     pub fn has_lost_originals(&self, reason: Reason, source: &v1::TrashSource) -> bool {
         reason == Reason::Compacted && source.entry_id != 0 && self.source_entry(source).is_none()
@@ -183,6 +191,7 @@ impl PartitionTrash {
         let local = source.start_offset.max(source.remote_end_offset)..source.end_offset;
         copy.restored_bytes = history.bytes_from(local.start);
         copy.has_gaps |= history.lacks(local);
+        copy.may_mix_histories = history.may_be_mixed(&self.entries);
         copy.last_epoch = copy.last_epoch.max(history.last_epoch().get());
         Some(copy)
     }

@@ -200,6 +200,12 @@ impl TrashInventory {
                 *range = (range.0.min(start), range.1.max(end));
             }
         }
+        let names = self
+            .copies
+            .iter()
+            .map(|copy| (TopicId::from_slice(&copy.topic_id), &copy.topic));
+        let known = self.topics.iter().map(|(id, layout)| (Some(*id), &layout.name));
+        let names: BTreeMap<_, _> = names.chain(known).collect();
         let purges = ranges.into_iter().map(|(topic, ranges)| {
             let ranges = ranges
                 .into_iter()
@@ -211,6 +217,7 @@ impl TrashInventory {
                 });
             v1::TrashPurgeRecord {
                 topic_id: topic_id_bytes(topic),
+                topic: names.get(&Some(topic)).copied().cloned().unwrap_or_default(),
                 is_final: !self.is_live(topic),
                 ranges: ranges.collect(),
                 ..Default::default()

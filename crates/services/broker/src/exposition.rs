@@ -178,12 +178,12 @@ impl Collector for BrokerCollector {
 fn write_restores(restores: &RestoreProgress, out: &mut SeriesWriter<'_>) -> fmt::Result {
     out.gauge(
         "strom_broker_restoring_partitions",
-        "Partitions that this broker has to fill from a backup",
+        "Partitions that this broker has to fill from a backup or the trash",
         i64::try_from(restores.partitions()).unwrap_or(i64::MAX),
     )?;
     out.counters(
         "strom_broker_restored_bytes",
-        "Bytes of records that were restored from backups",
+        "Bytes of records that were restored from backups or the trash",
         Some(restores.bytes()),
         std::iter::empty::<([(&str, &str); 1], u64)>(),
     )

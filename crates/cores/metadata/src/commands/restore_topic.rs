@@ -83,6 +83,9 @@ pub(super) fn restore_topic(
         });
         record_losses(builder, context, &losses.collect::<Vec<_>>())?;
     }
+    if request.allow_missing {
+        from_trash::allow_missing(builder, id).map_err(|error| broken(&error))?;
+    }
     if request.validate_only {
         *builder = MetadataBatchBuilder::on(&base);
     }

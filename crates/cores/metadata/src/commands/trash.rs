@@ -58,7 +58,7 @@ pub(super) fn add_topics(
         let has_logs = topic.partitions.values().any(|state| !state.restoring);
         if trash_retention_ms(base, topic.id, retention_ms) == 0 || !has_logs {
             // The topic's configs are gone, so brokers would apply the default.
-            write_purge(builder, topic.id, final_purge(topic.id))?;
+            write_purge(builder, topic.id, final_purge(topic.id, &topic.name))?;
             continue;
         }
         let record = v1::TrashedTopicRecord {
@@ -97,11 +97,12 @@ fn trashed(topic: &TopicImage, now: WallMs) -> v1::TrashedTopicRecord {
 }
 
 /// A topic gets at most one such purge, so its own random id is good enough.
-fn final_purge(topic: TopicId) -> v1::TrashPurgeRecord {
+fn final_purge(topic: TopicId, name: &str) -> v1::TrashPurgeRecord {
     let (high, low) = topic.0.as_u64_pair();
     v1::TrashPurgeRecord {
         topic_id: topic_id_bytes(topic),
         id: (high ^ low).max(1),
+        topic: name.to_owned(),
         ..Default::default()
     }
 }
@@ -170,8 +171,8 @@ pub(super) fn purge(
     }
     if purges_all {
         let remaining = builder.image.trash.topics.by_topic.clone();
-        for id in remaining.keys() {
-            write_purge(builder, *id, final_purge(*id))?;
+        for (id, topic) in &remaining {
+            write_purge(builder, *id, final_purge(*id, &topic.name))?;
         }
     }
     enforce_limits(builder)?;
@@ -198,6 +199,7 @@ fn write_purge(
         index: 0,
         id: purge.id,
         topic_id: purge.topic_id,
+        topic: purge.topic,
     };
     push(builder, Record::TrashPurge(record))?;
     match builder.image.trashed_topic(topic).is_some() {

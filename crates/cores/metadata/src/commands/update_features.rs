@@ -233,7 +233,7 @@ fn check_topic_configs(image: &Image, level: i32) -> Result<(), String> {
         let own = image.config_map(&ConfigResource::Topic(topic.id));
         if let Some((key, _)) = config_above_level(&own, level) {
             return Err(format!(
-                "the topic {} has the config {key}. Remove it first.",
+                "the topic {0} has the config {key}. Remove it first: strom topic alter {0} --delete-config {key}",
                 topic.name
             ));
         }

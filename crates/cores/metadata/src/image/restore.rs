@@ -44,7 +44,7 @@ pub struct TopicRestore {
     pub trash: Option<Arc<v1::TrashRestore>>,
 }
 
-// The generated `TrashRestore` lacks `Eq`, but contains only integers.
+// The generated `TrashRestore` lacks `Eq`, but contains no floats.
 impl Eq for TopicRestore {}
 
 impl RestoredCluster {

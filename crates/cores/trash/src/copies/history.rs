@@ -96,6 +96,24 @@ impl<'a> LogHistory<'a> {
             .or_else(|| entries().map(|entry| entry.offsets.start).min())
     }
 
+    /// Whether the broker has given up a log after a cut, and all it has of the next log is from newer leaders.
+    pub(super) fn may_be_mixed(&self, entries: &[DirectoryEntry]) -> bool {
+        let Some((cut, _)) = self.entries(Reason::StartAdvanced).next() else {
+            return false;
+        };
+        let first_live = self.live.and_then(|log| log.epochs.first());
+        let mut later_epoch = first_live.map(|(epoch, _)| *epoch);
+        let newest_first = oldest_first(entries).into_iter().rev().map(|held| &held.entry);
+        for entry in newest_first.take_while(|entry| entry.id != cut.entry.id) {
+            let was_given_up = matches!(entry.reason, Reason::Moved | Reason::Stray | Reason::Damaged);
+            if was_given_up && later_epoch.is_some_and(|later| later > entry.last_epoch) {
+                return true;
+            }
+            later_epoch = Some(later_epoch.map_or(entry.last_epoch, |later| later.min(entry.last_epoch)));
+        }
+        false
+    }
+
     /// The end of the live log or the deleted topic. 0 if the broker has neither.
     pub(super) fn stable_end(&self) -> Offset {
         let deleted = self.entries(Reason::TopicDeleted).map(|(_, end)| end);

@@ -311,3 +311,16 @@ fn the_rest_of_an_evicted_cut_is_incomplete() {
     trash.entries[0].entry.follows_eviction = true;
     assert_eq!(extents(&trash), [(10, 20, 30, true)]);
 }
+
+#[test]
+fn a_log_that_has_returned_must_confirm_earlier_cuts() {
+    let mut trash = trash(
+        &[(Reason::StartAdvanced, 0..10), (Reason::Moved, 10..20)],
+        Some(10..30),
+    );
+    assert!(!copies(&trash)[0].may_mix_histories);
+    trash.live.as_mut().unwrap().epochs = vec![(LeaderEpoch(1), 10)];
+    assert!(copies(&trash)[0].may_mix_histories);
+    trash.entries.pop();
+    assert!(!copies(&trash)[0].may_mix_histories);
+}

@@ -20,6 +20,8 @@ pub struct ChosenSources<'a> {
     pub unchanged: Vec<&'a TrashCopy>,
     /// Partitions of a live topic that have lost nothing. They are copied from their leaders.
     pub live: Vec<i32>,
+    /// Partitions that may have had records after the end of their source, or that have no source.
+    pub outdated: Vec<i32>,
     /// What may be missing, as in `RestoreLoss::detail`.
     pub losses: Vec<String>,
 }
@@ -51,6 +53,9 @@ impl<'a> ChosenSources<'a> {
             let is_silent = |id: &&i32| silent_brokers.contains(*id);
             let loss = if let Some(copy) = best(copies.get(&partition), reason, state, &mut load) {
                 chosen.deleted.push(copy);
+                if !has_end(copy, reason, state) {
+                    chosen.outdated.push(partition);
+                }
                 // A broker that cannot read its live log offers only the deleted records.
                 let source = source_of(copy);
                 let is_short = continues_in_log(reason)
@@ -67,6 +72,7 @@ impl<'a> ChosenSources<'a> {
                 chosen.unchanged.push(copy);
                 loss_of(copy, Reason::TopicDeleted, state)
             } else {
+                chosen.outdated.push(partition);
                 Some("is not in the trash".to_owned())
             };
             if let Some(loss) = loss {
@@ -136,15 +142,16 @@ fn best<'a>(
         let is_intact = reason == Reason::TopicDeleted && loss_of(copy, reason, state).is_none();
         let (start, end) = (Reverse(source.start_offset), (copy.last_epoch, source.end_offset));
         let is_complete = has_end(copy, reason, state);
-        // An outdated replica has an early start, too.
-        let outdated_end = (!is_complete && reason == Reason::TopicDeleted).then_some(end);
+        // A replica that lags has an early start, too. Even one in sync may lack records with `acks=1`.
+        let latest_end = ((is_intact || !is_complete) && reason == Reason::TopicDeleted).then_some(end);
         let turn = Reverse((load.get(&source.broker_id).copied(), source.broker_id));
         (
             is_intact,
             is_complete,
-            outdated_end,
+            latest_end,
             start,
             !copy.has_gaps,
+            !copy.may_mix_histories,
             end,
             turn,
         )
@@ -163,6 +170,9 @@ fn loss_of(copy: &TrashCopy, reason: Reason, state: Option<&TrashedPartition>) -
     }
     if copy.has_gaps {
         losses.push(format!("lacks records between the offsets {start} and {end}"));
+    }
+    if copy.may_mix_histories {
+        losses.push("may begin with records that an unclean leader election has replaced".to_owned());
     }
     if !has_end(copy, reason, state) {
         losses.push(format!("may lack records from offset {end} on"));

@@ -109,6 +109,7 @@ fn everything_that_may_be_missing_is_a_loss() {
         "partition 4 is not in the trash",
     ];
     assert_eq!(trash.deletions()[0].sources.losses, expected);
+    assert_eq!(trash.deletions()[0].sources.outdated, [3, 4]);
     trash.silent_brokers.insert(2);
     let deletions = trash.deletions();
     assert_eq!(deletions[0].topic_id, id(2), "the silent broker may have it");
@@ -172,4 +173,13 @@ fn a_purge_covers_topics_and_records_that_no_broker_lists() {
         .collect();
     assert_eq!(found, [(true, 0), (true, 0), (false, 1), (true, 0)]);
     assert_eq!(purges[2].ranges[0].end_offset, 7);
+}
+
+#[test]
+fn a_deleted_topic_gets_its_last_records_rather_than_expired_ones() {
+    let copies = vec![
+        copy(1, TopicDeleted, 0, 1, 0..10),
+        copy(1, TopicDeleted, 0, 2, 5..12),
+    ];
+    assert_eq!(brokers(&inventory(1, copies).deletions()[0]), [2]);
 }

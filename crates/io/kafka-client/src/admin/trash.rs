@@ -2,6 +2,8 @@
 //!
 //! To restore an entry, create a topic with the configs of [`TrashItem::restore_configs`].
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::describe_trash_response::DescribedEntry;
@@ -28,12 +30,16 @@ pub struct TrashListing {
     /// Running brokers that have not confirmed that all purged bytes are removed.
     pub purging_brokers: Vec<i32>,
     pub stopped_brokers: Vec<i32>,
+    /// A group coordinator is not available. Only if the request names the topic.
+    pub lacks_groups: bool,
+    /// The entries that are being restored, by new topic. Only if the request names the topic.
+    pub restores: BTreeMap<String, String>,
     /// Why purged records still exist.
     pub purge_obstacles: Vec<String>,
 }
 
 /// Deleted records of one topic that are restored together.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct TrashItem {
     pub id: String,
     pub topic: String,
@@ -153,22 +159,47 @@ pub async fn describe_trash_after(
     topic: Option<&str>,
     metadata_offset: i64,
 ) -> Result<TrashListing, KafkaError> {
-    let build = |_: i16, _: Deadline| DescribeTrashRequest {
-        topic: topic.map(|name| ByteStr::from(name.to_owned())),
-        metadata_offset,
-    };
-    let failure = |response: &DescribeTrashResponse| {
-        KafkaError::from_code(SUBJECT, response.error_code, response.error_message.as_deref())
-    };
-    let response = client.request_ok(Target::Any, SUBJECT, build, failure).await?;
+    let response = describe(client, topic, metadata_offset, false).await?;
+    let restores = response.restores.iter();
+    let restores = restores.map(|restore| {
+        (
+            restore.new_topic.as_str().to_owned(),
+            restore.entry_id.as_str().to_owned(),
+        )
+    });
     Ok(TrashListing {
         entries: response.entries.iter().map(TrashItem::of).collect(),
         problems: strings(&response.problems),
         full_dirs: strings(&response.full_dirs),
         purge_obstacles: strings(&response.purge_obstacles),
+        lacks_groups: response.lacks_groups,
+        restores: restores.collect(),
         purging_brokers: response.purging_brokers,
         stopped_brokers: response.stopped_brokers,
     })
+}
+
+/// Whether the cluster has no object store, or its restore points lack the topic. False if they cannot be read.
+pub async fn backup_lacks_topic(client: &Client, topic: &str) -> Result<bool, KafkaError> {
+    require_trash(client).await?;
+    Ok(describe(client, Some(topic), 0, true).await?.backup_lacks_topic)
+}
+
+async fn describe(
+    client: &Client,
+    topic: Option<&str>,
+    metadata_offset: i64,
+    checks_backup: bool,
+) -> Result<DescribeTrashResponse, KafkaError> {
+    let build = |_: i16, _: Deadline| DescribeTrashRequest {
+        topic: topic.map(|name| ByteStr::from(name.to_owned())),
+        metadata_offset,
+        checks_backup,
+    };
+    let failure = |response: &DescribeTrashResponse| {
+        KafkaError::from_code(SUBJECT, response.error_code, response.error_message.as_deref())
+    };
+    client.request_ok(Target::Any, SUBJECT, build, failure).await
 }
 
 /// Purges all topics that have had this name, or all topics. Returns the metadata offset of the purge. The brokers

@@ -53,6 +53,14 @@ fn refuse(message: impl Into<String>) -> v1::ServiceError {
     service_error(ErrorCode::InvalidConfig, message)
 }
 
+/// The refusal if the backup lacks the topic, rather than being damaged or unreadable.
+fn absent(request: &v1::FindBackupTopicRequest, refusal: v1::ServiceError) -> v1::ServiceError {
+    match request.reports_absence {
+        true => service_error(ErrorCode::UnknownTopicOrPartition, refusal.message),
+        false => refusal,
+    }
+}
+
 fn unreadable(error: &BackupError) -> v1::ServiceError {
     refuse(format!("Cannot restore the topic: {error}."))
 }
@@ -76,7 +84,7 @@ impl BackupTopics {
 
     /// Finds a topic at the time of the request.
     pub async fn find(&self, request: &v1::FindBackupTopicRequest) -> Reply<v1::BackupTopic> {
-        let backup = self.backup()?;
+        let backup = self.backup().map_err(|refusal| absent(request, refusal))?;
         let allows_missing = request.allow_missing;
         let allows_outdated = request.allow_outdated || allows_missing;
         let (name, wanted_time) = (request.topic.as_str(), request.time_ms.map(WallMs));
@@ -94,7 +102,7 @@ impl BackupTopics {
         let topic = metadata
             .topic_by_name(name)
             .ok_or_else(|| self.no_such_topic(name, Some(point.id.time)))?;
-        check_restorable(&metadata, topic, point.id.time)?;
+        check_restorable(&metadata, topic, point.id.time).map_err(|refusal| absent(request, refusal))?;
         if !allows_outdated {
             check_leaders(backup, &point, topic.id, name).await?;
         }
@@ -163,7 +171,7 @@ impl BackupTopics {
             topic,
             damaged,
             unfinished_copy,
-        } = found.ok_or_else(|| self.no_such_topic(name, None))?;
+        } = found.ok_or_else(|| absent(request, self.no_such_topic(name, None)))?;
         if let Some(copy) = unfinished_copy {
             return Err(refuse(format!(
                 "Cannot choose between two topics with the name '{name}'. The restore of the newer one was not finished, \

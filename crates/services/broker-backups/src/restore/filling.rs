@@ -27,7 +27,7 @@ const APPEND_PAUSE: Duration = Duration::from_millis(20);
 const APPEND_BYTES_MIN: usize = 256 << 10;
 const SYNC_POLL: Duration = Duration::from_millis(20);
 /// More records than a partition gets between two restore points, and few enough for one batch.
-const OFFSETS_SKIPPED: Offset = 1 << 30;
+pub(super) const OFFSETS_SKIPPED: Offset = 1 << 30;
 
 pub(super) struct LogFilling {
     pub(super) log: Arc<Log>,

@@ -23,7 +23,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::filling::LogFilling;
+use super::filling::{LogFilling, OFFSETS_SKIPPED};
 use super::losses::LossReporter;
 use super::open_transactions::{BackupTransactions, RestoredLog, open_transactions};
 use super::sources::RestoreError;
@@ -225,15 +225,24 @@ impl RestoreJob {
         else {
             return Ok(None);
         };
-        // A partition without a source stays empty.
-        if !restoring.is_complete
-            && let Some(trash) = &pending.restore.trash
-            && let Some(source) = trash.sources.get(&key.partition)
-        {
-            let filling = self.filling(pending, restoring.log.clone(), epoch, source.start_offset);
+        let Some(trash) = pending.restore.trash.as_ref().filter(|_| !restoring.is_complete) else {
+            return Ok(Some(restoring.log));
+        };
+        // A partition without a source gets no records.
+        let source = trash.sources.get(&key.partition);
+        let offsets = source.map_or(0..0, |source| source.start_offset..source.end_offset);
+        let filling = self.filling(pending, restoring.log.clone(), epoch, offsets.start);
+        if let Some(source) = source {
             let from_trash = TrashFilling::new(restores, &filling, pending.source(), trash.reason(), *source);
             Box::pin(from_trash.fill()).await?;
             info!(partition = %restores.name_of(key), end = restoring.log.log_end_offset(), "a partition has the records of the trash");
+        }
+        // Otherwise, groups whose offsets are after the end would skip the records that are written next.
+        if trash.outdated_partitions.binary_search(&key.partition).is_ok() {
+            filling
+                .extend_to(offsets.end.saturating_add(OFFSETS_SKIPPED))
+                .await?;
+            filling.finish().await?;
         }
         Ok(Some(restoring.log))
     }

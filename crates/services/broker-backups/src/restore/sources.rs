@@ -57,17 +57,14 @@ pub(super) enum RestoreError {
     )]
     UnknownOutcome(String),
     #[error(
-        "{0}. To restore the other records, delete the new topic and restore it again with --allow-missing"
+        "{0}. To restore the other records, keep the new topic, and repeat `strom trash restore` with --allow-missing"
     )]
     IncompleteTrash(String),
-    #[error(
-        "this broker's replica of the original topic has not reached offset {0}. If an unclean leader election has \
-         shortened it, delete the new topic and restore it again"
-    )]
+    #[error("this broker's replica of the original topic has not reached offset {0} yet")]
     SourceBehind(Offset),
     #[error(
-        "an unclean leader election has replaced offset {0} of the original topic during the restore. Delete the new \
-         topic and restore it again"
+        "an unclean leader election has replaced offset {0} of the original topic. To finish with the records that were \
+         copied, keep the new topic, and repeat `strom trash restore` with --allow-missing"
     )]
     SourceReplaced(Offset),
     #[error(transparent)]

@@ -87,6 +87,10 @@ impl<'a> TrashFilling<'a> {
                 reading = self.begin_read(at);
                 continue;
             }
+            if matches!(read, Err(RestoreError::SourceReplaced(_))) && self.filling.skips_damage {
+                let cause = "an unclean leader election has replaced them";
+                return self.skip(at.offset..source.end_offset, cause).await;
+            }
             let read = read?;
             // The next read overlaps this append.
             (reading, polls) = (self.begin_read(read.next), 0);

@@ -77,6 +77,12 @@ impl<S: RecordSource> TrashReader<S> {
             // Compaction, retention or a truncation may have changed the log during the read.
             trash = self.disks.snapshot();
             let current = self.locate(&trash, at.offset);
+            if let Some(replaced) = trash
+                .replaced_from(&self.source)
+                .filter(|from| *from <= at.offset)
+            {
+                return Err(RestoreError::SourceReplaced(replaced));
+            }
             if current.location == range.location && current.end >= range.end {
                 return read;
             }
@@ -84,7 +90,11 @@ impl<S: RecordSource> TrashReader<S> {
     }
 
     fn locate(&self, trash: &PartitionTrash, offset: Offset) -> LocatedRange {
-        trash.locate(self.reason, &self.source, offset)
+        let mut range = trash.locate(self.reason, &self.source, offset);
+        if let Some(replaced) = trash.replaced_from(&self.source).filter(|from| *from > offset) {
+            range.end = range.end.min(replaced);
+        }
+        range
     }
 
     fn read_range(
@@ -104,6 +114,11 @@ impl<S: RecordSource> TrashReader<S> {
             RecordLocation::Missing => read.loss = Some("they have left the trash"),
             location => match self.batches(location, at.offset..range.end)? {
                 CheckedBatches::Intact(records, epoch) => {
+                    // Within one history, leader epochs never fall.
+                    let first = BatchIter::new(records.records.clone()).find_map(Result::ok);
+                    if first.is_some_and(|batch| Some(batch.header.partition_leader_epoch) < at.epoch) {
+                        return Err(RestoreError::SourceReplaced(at.offset));
+                    }
                     read.next = TrashCursor {
                         offset: records.next_offset,
                         epoch: Some(epoch),

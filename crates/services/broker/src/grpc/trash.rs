@@ -55,9 +55,7 @@ pub(super) async fn list(
     if !deleted.is_empty() {
         match broker.coordinators().trashed_groups(&deleted).await {
             Ok(groups) => reply.groups = groups,
-            Err(code) => reply
-                .problems
-                .push(format!("cannot list the groups of the deleted topic: {code}")),
+            Err(_) => reply.lacks_groups = true,
         }
     }
     limit_size(&mut reply);

@@ -12,7 +12,7 @@ use super::admin::{ApiError, CommittedChange, Deadline, change};
 use super::{Call, trash};
 
 /// The topic in the backup: `NAME` for the last restore point with such a topic, or `NAME@TIME`.
-const RESTORE_TOPIC: &str = "strom.restore.topic";
+pub(super) const RESTORE_TOPIC: &str = "strom.restore.topic";
 /// The id of an entry in the trash, or `latest`.
 const RESTORE_TRASH: &str = "strom.restore.trash";
 const ALLOW_MISSING: &str = "strom.restore.allow.missing";
@@ -78,7 +78,7 @@ async fn restore_request(
             return Err(ApiError::refused(ErrorCode::InvalidConfig, message));
         }
         Some(entry) => {
-            let found = trash::restore::find(call, &wanted.topic, entry.trim(), &topic, allow_missing);
+            let found = trash::restore::find(call, &wanted.topic, entry.trim(), &mut topic, allow_missing);
             let (source, restore) = Box::pin(found).await?;
             (source, Some(restore))
         }
@@ -154,6 +154,17 @@ fn wanted_topic(value: &str) -> Result<v1::FindBackupTopicRequest, ApiError> {
     })
 }
 
+/// False also if the backup is damaged or unreadable.
+pub(super) async fn backup_lacks(call: &Call, deadline: Deadline, topic: &str) -> bool {
+    let wanted = v1::FindBackupTopicRequest {
+        topic: topic.to_owned(),
+        reports_absence: true,
+        ..Default::default()
+    };
+    let found = find(call, deadline, wanted).await;
+    found.is_err_and(|refusal| refusal.error == ErrorCode::UnknownTopicOrPartition)
+}
+
 /// Asks the brokers one by one, since each of them can read the backup.
 async fn find(
     call: &Call,
@@ -173,7 +184,10 @@ async fn find(
             Err(error) => failed = ApiError::of_call(&error),
         }
         // The others would say the same.
-        if failed.error == ErrorCode::InvalidConfig {
+        if matches!(
+            failed.error,
+            ErrorCode::InvalidConfig | ErrorCode::UnknownTopicOrPartition
+        ) {
             break;
         }
     }

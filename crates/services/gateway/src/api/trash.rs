@@ -10,16 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_config::ConfigMap;
-use strom_metadata::{ConfigResource, Image, TRASH_LEVEL};
+use strom_metadata::{ConfigResource, Image, TRASH_LEVEL, TopicImage};
 use strom_proto::convert::partition_key;
 use strom_proto::v1;
 use strom_trash::deletions::{TopicLayout, TrashInventory};
-use strom_types::{ErrorCode, Offset, TopicId, TopicIdPartition};
+use strom_types::{ErrorCode, GROUP_METADATA_TOPIC, Offset, TopicId, TopicIdPartition};
 
 use super::Call;
 use super::admin::ApiError;
 use super::concurrent::join_all;
 use super::fan_out::fan_out;
+use super::restored_topics::RESTORE_TOPIC;
 use crate::brokers::Broker;
 use crate::error_codes::read_call_code;
 
@@ -106,6 +107,20 @@ impl TrashSurvey {
         problems
     }
 
+    /// Whether some group coordinator has not listed its groups.
+    fn lacks_groups(&self) -> bool {
+        let offsets = self.image.topic_by_name(GROUP_METADATA_TOPIC);
+        offsets
+            .into_iter()
+            .flat_map(|topic| topic.partitions.values())
+            .any(|state| {
+                let reply = state
+                    .leader
+                    .and_then(|id| self.replies.get(&id.get())?.as_ref().ok());
+                reply.is_none_or(|reply| reply.lacks_groups)
+            })
+    }
+
     /// The own configs of a live or deleted topic.
     fn configs(&self, topic: TopicId) -> ConfigMap {
         match self.image.trashed_topic(topic) {
@@ -136,6 +151,18 @@ fn layout(image: &Image, id: TopicId) -> Option<TopicLayout> {
         partitions: partitions.collect(),
         ..Default::default()
     })
+}
+
+/// The topics that still wait for records from the trash of topics with this name, each with the id of its entry.
+fn running_restores<'a>(image: &'a Image, name: &str) -> Vec<(&'a TopicImage, &'a str)> {
+    let running = image.topic_restores().filter_map(|(id, restore)| {
+        let (trash, copy) = (restore.trash.as_ref()?, image.topic(id)?);
+        let configs = image.config_map(&ConfigResource::Topic(id));
+        let (source, _) = configs.get(RESTORE_TOPIC)?.split_once('@')?;
+        let is_waiting = copy.partitions.values().any(|state| state.restoring);
+        (source == name && is_waiting).then_some((copy, trash.entry.as_str()))
+    });
+    running.collect()
 }
 
 fn running_brokers(call: &Call, image: &Image) -> Vec<Broker> {

@@ -26,6 +26,7 @@ fn listing() -> DescribeTrashResponse {
     DescribeTrashResponse {
         entries: entries.into(),
         stopped_brokers: vec![3],
+        backup_lacks_topic: true,
         ..Default::default()
     }
 }
@@ -144,4 +145,27 @@ async fn a_deletion_says_how_long_the_records_stay() {
             ran.err
         );
     }
+}
+
+#[tokio::test]
+async fn a_repeated_restore_continues_with_its_entry_and_names_a_missing_coordinator() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::DescribeTrash => call.reply(&DescribeTrashResponse {
+            restores: vec![describe_trash_response::RunningRestore {
+                new_topic: "orders".into(),
+                entry_id: "aa".into(),
+            }],
+            lacks_groups: true,
+            ..Default::default()
+        }),
+        _ => answer(call),
+    })
+    .await;
+    let ran = strom(
+        &broker.address,
+        "trash restore orders --allow-missing --dry-run",
+        "",
+    )
+    .await;
+    assert!(ran.out.contains("coordinator is not available"), "{}", ran.err);
 }

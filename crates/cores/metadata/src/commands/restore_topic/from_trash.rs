@@ -11,7 +11,7 @@ use crate::commands::assignment::invalid;
 use crate::commands::create_topics::placed;
 use crate::commands::{CommandError, refuse, require_level};
 use crate::features::TRASH_LEVEL;
-use crate::image::{Image, ImageError, TopicRestore};
+use crate::image::{Image, ImageError, TopicRestore, topic_restore_record};
 use crate::topic_settings::{CLEANUP_POLICY, ClusterConfigs};
 
 /// Chooses the replicas and the cleanup policy of the `new` topic. `wanted` is what the client has set.
@@ -26,6 +26,13 @@ pub(super) fn prepare(
         return Ok(());
     };
     require_level(image, "The trash needs", TRASH_LEVEL)?;
+    // A request that continues a restore has no sources.
+    if trash.sources.is_empty() {
+        return Err(refuse(
+            ErrorCode::InvalidRequest,
+            "The topic that was being restored has been deleted.",
+        ));
+    }
     if image.trash.is_finally_purged(restore.topic) {
         return Err(refuse(
             ErrorCode::UnknownTopicOrPartition,
@@ -95,4 +102,17 @@ pub(super) fn record_successor(
     };
     record.restored_topic_id = topic_id_bytes(id);
     builder.push(Record::TrashedTopic(record))
+}
+
+/// Applies to a running restore. It cannot begin again, because the trash may have evicted what it has copied.
+pub(super) fn allow_missing(builder: &mut MetadataBatchBuilder, id: TopicId) -> Result<(), ImageError> {
+    let running = builder.image.topic_restore(id);
+    let Some(strict) = running.filter(|restore| restore.trash.is_some() && !restore.allow_missing) else {
+        return Ok(());
+    };
+    let restore = TopicRestore {
+        allow_missing: true,
+        ..TopicRestore::clone(strict)
+    };
+    builder.push(topic_restore_record(id, Some(&restore)))
 }

@@ -81,6 +81,7 @@ fn restore(world: &mut World, source: TopicId, broker_id: i32, reason: TrashReas
                 },
             )]
             .into(),
+            ..Default::default()
         }),
         ..Default::default()
     })))

@@ -79,3 +79,13 @@ fn a_restore_stops_if_an_unclean_election_replaces_what_it_has_copied() {
         assert!(matches!(reader.read(at), Err(RestoreError::SourceReplaced(19))));
     }
 }
+
+#[test]
+fn leader_epochs_neither_fall_nor_exceed_that_of_the_source() {
+    let mut reader = reader(20..100, -1);
+    for (copied, known, is_read) in [(1, 1, true), (2, 2, false), (0, 0, false)] {
+        reader.source.leader_epoch = Some(known);
+        let at = TrashCursor::new(20, Some(LeaderEpoch(copied)));
+        assert_eq!(reader.read(at).is_ok(), is_read);
+    }
+}

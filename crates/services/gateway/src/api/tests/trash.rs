@@ -116,3 +116,32 @@ async fn the_retention_depends_on_the_level_and_the_disks() {
         assert_eq!((topic.retention_ms, topic.lacks_room), (86_400_000, lacks_room));
     }
 }
+
+#[tokio::test]
+async fn a_running_restore_can_allow_missing_records_after_its_entry_is_evicted() {
+    let cluster = cluster(|_| {}).await;
+    let lenient = [LATEST[0], LATEST[1], ("strom.restore.allow.missing", "true")];
+    for (configs, is_allowed) in [(&LATEST[..], false), (&LATEST[..], false), (&lenient[..], true)] {
+        assert_eq!(outcome(&cluster.send(7, &restore("new", configs)).await), (0, ""));
+        cluster.brokers[1].script(|script| script.trash.copies.clear());
+        let image = cluster.controller.image();
+        let id = image.topic_by_name("new").unwrap().id;
+        assert_eq!(image.topic_restore(id).unwrap().allow_missing, is_allowed);
+    }
+    let other = [LATEST[0], ("strom.restore.trash", "0")];
+    assert_eq!(outcome(&cluster.send(7, &restore("new", &other)).await).0, 40);
+}
+
+#[tokio::test]
+async fn the_purge_of_a_deleted_topic_can_be_repeated() {
+    let cluster =
+        cluster(|copy| (copy.topic_id, copy.topic) = (topic_id_bytes(topic_id(99)), "gone".to_owned())).await;
+    let request = PurgeTrashRequest {
+        topic: Some("gone".into()),
+        all_topics: false,
+    };
+    for _ in 0..2 {
+        assert_eq!(cluster.send(0, &request).await.error_code, 0);
+        cluster.brokers[1].script(|script| script.trash.copies.clear());
+    }
+}

@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 
 use strom_config::Effective;
-use strom_kafka_codec::messages::describe_trash_response::{DescribedEntry, DescribedSource, FormerGroup};
+use strom_kafka_codec::messages::describe_trash_response::{
+    DescribedEntry, DescribedSource, FormerGroup, RunningRestore,
+};
 use strom_kafka_codec::messages::{DescribeTrashRequest, DescribeTrashResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
 use strom_trash::Reason;
 use strom_trash::deletions::{Deletion, reason_name, source_of};
 
-use super::{LOOKUP_TIMEOUT, TrashSurvey};
+use super::{LIST_TIMEOUT, LOOKUP_TIMEOUT, TrashSurvey, running_restores};
 use crate::api::admin::{ApiError, Deadline, await_index};
 use crate::api::call::unary;
 use crate::api::config_layers::Layers;
+use crate::api::restored_topics::backup_lacks;
 use crate::api::{Call, Start};
 use crate::error_codes::error_text;
 
@@ -50,6 +53,17 @@ async fn describe(call: &Call, request: &DescribeTrashRequest) -> Result<Describ
         stopped_brokers: survey.stopped_brokers(),
         ..Default::default()
     };
+    if let Some(name) = request.topic.as_deref() {
+        response.backup_lacks_topic =
+            request.checks_backup && Box::pin(backup_lacks(call, Deadline::after(LIST_TIMEOUT), name)).await;
+        response.lacks_groups = survey.lacks_groups();
+        for (copy, id) in running_restores(&survey.image, name) {
+            response.restores.push(RunningRestore {
+                new_topic: ByteStr::from(copy.name.to_string()),
+                entry_id: ByteStr::from(id.to_owned()),
+            });
+        }
+    }
     for (id, reply) in &survey.replies {
         if !reply.as_ref().is_ok_and(|reply| reply.pending_purges.is_empty()) {
             response.purging_brokers.push(*id);

@@ -1,13 +1,15 @@
 //! PurgeTrash (key 20011, only in Strom): destroys deleted records, also on brokers that start later.
 
+use std::collections::BTreeSet;
+
 use strom_grpc_client::RetrySafety;
 use strom_kafka_codec::Decoder;
 use strom_kafka_codec::messages::{PurgeTrashRequest, PurgeTrashResponse};
 use strom_proto::v1;
 use strom_tasks::random_id;
-use strom_types::{ErrorCode, TopicIdPartition};
+use strom_types::{ErrorCode, TopicId, TopicIdPartition};
 
-use super::{EARLIEST, TrashSurvey, leader_offsets};
+use super::{EARLIEST, TrashSurvey, layout, leader_offsets};
 use crate::api::admin::{ADMIN_TIMEOUT, ApiError, Deadline, change};
 use crate::api::call::unary;
 use crate::api::{Call, Start};
@@ -36,9 +38,15 @@ async fn purge(call: &Call, request: &PurgeTrashRequest) -> Result<u64, ApiError
         let message = "A purge needs either one topic or all topics.";
         return Err(ApiError::refused(ErrorCode::InvalidRequest, message));
     }
-    let survey = TrashSurvey::take(call, name).await?;
-    let keys = live_partitions(&survey);
-    let starts = leader_offsets(call, &survey.image, &keys, EARLIEST).await;
+    let mut survey = TrashSurvey::take(call, name).await?;
+    let keys = live_partitions(&survey, request.all_topics);
+    let mut starts = leader_offsets(call, &survey.image, &keys, EARLIEST).await;
+    starts.retain(|_, start| *start > 0);
+    let cut: BTreeSet<TopicId> = starts.keys().map(|key| key.topic_id).collect();
+    let layouts = cut
+        .into_iter()
+        .filter_map(|id| Some((id, layout(&survey.image, id)?)));
+    survey.inventory.topics.extend(layouts);
     let starts = starts
         .into_iter()
         .map(|(key, start)| ((key.topic_id, key.partition), start));
@@ -47,6 +55,14 @@ async fn purge(call: &Call, request: &PurgeTrashRequest) -> Result<u64, ApiError
         purges.insert(0, v1::TrashPurgeRecord::default());
     }
     if purges.is_empty() {
+        // Operators repeat a purge to see whether all brokers have done it.
+        if survey
+            .image
+            .trash_purges()
+            .any(|purge| Some(purge.topic.as_str()) == name)
+        {
+            return Ok(survey.image.index.get());
+        }
         let hint = match survey.problems().first() {
             Some(problem) => {
                 format!(" However, {problem}. Only a purge of all topics covers what it may have.")
@@ -72,20 +88,19 @@ async fn purge(call: &Call, request: &PurgeTrashRequest) -> Result<u64, ApiError
     Ok(changed.reply.metadata_offset)
 }
 
-fn live_partitions(survey: &TrashSurvey) -> Vec<TopicIdPartition> {
-    let mut keys = Vec::new();
-    for topic in survey
-        .inventory
-        .topics
-        .keys()
-        .filter_map(|id| survey.image.topic(*id))
-    {
-        keys.extend(
-            topic
-                .partitions
-                .keys()
-                .map(|partition| TopicIdPartition::new(topic.id, *partition)),
-        );
+/// A purge of all topics also covers those that no broker lists, if a stopped or lagging replica deletes records later.
+fn live_partitions(survey: &TrashSurvey, all_topics: bool) -> Vec<TopicIdPartition> {
+    let (inventory, mut keys) = (&survey.inventory, Vec::new());
+    for topic in survey.image.topics() {
+        let is_listed = inventory.topics.contains_key(&topic.id);
+        for (partition, state) in &topic.partitions {
+            let mut replicas = state.replicas.iter();
+            let lags =
+                replicas.any(|id| !state.isr.contains(id) || inventory.silent_brokers.contains(&id.get()));
+            if is_listed || (all_topics && lags && !topic.internal) {
+                keys.push(TopicIdPartition::new(topic.id, *partition));
+            }
+        }
     }
     keys
 }

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use itertools::Itertools;
+use strom_metadata::Image;
 use strom_proto::convert::{partition_key, topic_id_bytes};
 use strom_proto::v1;
+use strom_trash::Reason;
 use strom_trash::deletions::{Deletion, reason_name, source_of};
 use strom_types::{ErrorCode, TopicIdPartition, human_bytes};
 
-use super::{EARLIEST, LOOKUP_TIMEOUT, TrashSurvey, leader_offsets, running_brokers};
+use super::{EARLIEST, LOOKUP_TIMEOUT, TrashSurvey, leader_offsets, running_brokers, running_restores};
 use crate::api::Call;
 use crate::api::admin::ApiError;
 use crate::api::concurrent::join_all;
@@ -25,8 +27,40 @@ fn refuse(message: String) -> ApiError {
     ApiError::refused(ErrorCode::InvalidConfig, message)
 }
 
-/// Finds an entry of the topics with the name `name`, and checks that `topic` can be restored from it.
+/// Finds an entry of the topics with the name `name`. If `topic` is already being restored from it, the request gets that
+/// topic's id. The controllers then treat it as a retry, which can only allow missing records.
 pub(in crate::api) async fn find(
+    call: &Call,
+    name: &str,
+    entry: &str,
+    topic: &mut v1::NewTopic,
+    allows_missing: bool,
+) -> Result<(v1::BackupTopic, v1::TrashRestore), ApiError> {
+    let image = call.gateway.metadata().image();
+    let running = running_source(&image, name, entry, &topic.name);
+    let Some((source, existing)) = running.zip(image.topic_by_name(&topic.name)) else {
+        return plan(call, name, entry, topic, allows_missing).await;
+    };
+    topic.topic_id = topic_id_bytes(existing.id);
+    Ok((source, v1::TrashRestore::default()))
+}
+
+fn running_source(image: &Image, name: &str, entry: &str, new_name: &str) -> Option<v1::BackupTopic> {
+    let mut running = running_restores(image, name).into_iter();
+    let (copy, _) =
+        running.find(|(copy, id)| *copy.name == *new_name && [*id, DEFAULT_ENTRY].contains(&entry))?;
+    let restore = image.topic_restore(copy.id)?;
+    Some(v1::BackupTopic {
+        origin: Some(restore.origin.to_record()),
+        topic_id: topic_id_bytes(restore.topic),
+        name: name.to_owned(),
+        leader_epochs: vec![0; copy.partitions.len()],
+        ..Default::default()
+    })
+}
+
+/// Chooses the sources of a new restore, and checks that `topic` can be restored from them.
+async fn plan(
     call: &Call,
     name: &str,
     entry: &str,
@@ -74,8 +108,22 @@ pub(in crate::api) async fn find(
         (None, given) => u64::try_from(given),
     };
     check_room(&survey, &disks, &needed, replicas.unwrap_or(1))?;
-    let reason = deletion.reason.into();
-    Ok((source, v1::TrashRestore { reason, sources }))
+    for (partition, epoch) in (0..).zip(&source.leader_epochs) {
+        sources
+            .entry(partition)
+            .and_modify(|from| from.leader_epoch = Some(*epoch));
+    }
+    let gets_offsets = deletion.reason == Reason::TopicDeleted
+        && topic.name == name
+        && survey.image.trashed_topic(deletion.topic_id).is_some();
+    deletion.sources.outdated.retain(|_| gets_offsets);
+    let restore = v1::TrashRestore {
+        reason: deletion.reason.into(),
+        sources,
+        entry: deletion.id,
+        outdated_partitions: deletion.sources.outdated,
+    };
+    Ok((source, restore))
 }
 
 fn select<'a>(survey: &'a TrashSurvey, name: &str, entry: &str) -> Result<Deletion<'a>, ApiError> {
@@ -153,6 +201,7 @@ async fn live_sources(
             start_offset: start,
             end_offset: start.max(*ends.get(key)?),
             remote_end_offset: if is_tiered { local_start } else { 0 },
+            leader_epoch: None,
         };
         Some((key.partition, source))
     });

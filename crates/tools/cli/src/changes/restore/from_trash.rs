@@ -1,5 +1,6 @@
 //! Restores an entry of the trash, and reports how the new topic differs from the old one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -14,12 +15,13 @@ use crate::kafka::{Client, Deadline};
 use crate::output::{Block, Output, View};
 
 const OTHER_ENTRIES_MAX: usize = 5;
-/// How long to wait until the coordinators have restored the committed offsets.
-const OFFSETS_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long to wait for a coordinator that is not known to have groups of the topic.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(15);
+const NO_COORDINATOR: &str = "A group coordinator is not available. Its groups get their offsets back if it returns while the trash has the topic.";
 const LIST_HINT: &str = "`strom trash list` shows what can be restored";
 const STALLED: &str = "the brokers keep trying, and their logs name the cause; each partition needs the broker that has its \
-                       records, so start all brokers; if records are damaged, delete the new topic, and \
-                       restore the entry with --allow-missing";
+                       records, so start all brokers; if records are damaged, repeat `strom trash restore` with \
+                       --allow-missing; keep the new topic, because the trash may have evicted what was copied";
 
 #[derive(Serialize)]
 struct RestoredEntry {
@@ -31,6 +33,8 @@ struct RestoredEntry {
     groups_restored: Vec<String>,
     groups_pending: Vec<String>,
     groups_without_offsets: Vec<String>,
+    /// A coordinator is not available, so there may be more groups.
+    lacks_groups: bool,
 }
 
 impl View for RestoredEntry {
@@ -49,7 +53,13 @@ impl View for RestoredEntry {
         ];
         let lists = lists.into_iter().filter(|(_, items)| !items.is_empty());
         let lines = lists.map(|(title, items)| Block::Line(format!("{title}: {}", items.join(", "))));
-        self.topic.blocks().into_iter().chain(lines).collect()
+        let missing = self.lacks_groups.then(|| Block::Line(NO_COORDINATOR.to_owned()));
+        self.topic
+            .blocks()
+            .into_iter()
+            .chain(lines)
+            .chain(missing)
+            .collect()
     }
 }
 
@@ -61,7 +71,17 @@ pub(crate) async fn restore_entry(
     client: &Client,
     output: &mut Output,
 ) -> Result<(), Error> {
-    let entry = select(target.topic, listing, id, output)?;
+    let running = running_entry(target, listing, id);
+    let entry = match &running {
+        Some(entry) => {
+            output.note(&format!(
+                "{} is already being restored, and keeps its configs",
+                target.name()
+            ));
+            entry
+        }
+        None => select(target.topic, listing, id, output)?,
+    };
     let created = target.create(&entry.restore_configs(), client).await;
     let created = created.map_err(|error| target.explain(error, LIST_HINT))?;
     let result = target
@@ -72,9 +92,11 @@ pub(crate) async fn restore_entry(
         false => target.losses(client).await,
     };
     if losses.is_none() {
-        output.note("the cluster has not reported whether transactions were aborted; `strom cluster doctor` shows them");
+        output.note(
+            "the cluster has not reported whether records were left out; `strom cluster doctor` shows them",
+        );
     }
-    let groups = groups(target, entry, client).await;
+    let (groups, lacks_groups) = groups(target, entry, listing, client).await;
     let names = |is_wanted: fn(&TrashItemGroup) -> bool| -> Vec<String> {
         let wanted = groups.iter().filter(|group| is_wanted(group));
         wanted.map(|group| group.group.clone()).collect()
@@ -100,10 +122,29 @@ pub(crate) async fn restore_entry(
         groups_restored: names(|group| group.is_restored),
         groups_pending: names(is_pending),
         groups_without_offsets: names(|group| !group.is_restored && !group.is_restorable),
+        lacks_groups,
     })
 }
 
-fn select<'a>(topic: &str, listing: &'a TrashListing, id: Option<&str>, output: &mut Output) -> Result<&'a TrashItem, Error> {
+/// The entry from which the new topic is already being restored. The trash may have evicted what was copied, so its
+/// losses are not those of the restore.
+fn running_entry(target: &RestoreTarget<'_>, listing: &TrashListing, id: Option<&str>) -> Option<TrashItem> {
+    let running = listing.restores.get(target.name())?;
+    let listed = listing.entries.iter().find(|entry| entry.id == *running);
+    id.is_none_or(|id| id == running).then(|| TrashItem {
+        id: running.clone(),
+        topic: target.topic.to_owned(),
+        losses: Vec::new(),
+        ..listed.cloned().unwrap_or_default()
+    })
+}
+
+fn select<'a>(
+    topic: &str,
+    listing: &'a TrashListing,
+    id: Option<&str>,
+    output: &mut Output,
+) -> Result<&'a TrashItem, Error> {
     for problem in &listing.problems {
         output.note(&format!("the trash may have more: {problem}"));
     }
@@ -132,6 +173,13 @@ fn select<'a>(topic: &str, listing: &'a TrashListing, id: Option<&str>, output: 
             others.join(", ")
         ));
     }
+    let late = entry.partitions.iter().find(|source| source.start_offset > 0);
+    if let Some(source) = late.filter(|_| entry.reason == "expired") {
+        output.note(&format!(
+            "older records have left the trash: for example, partition {} begins at offset {}",
+            source.partition, source.start_offset
+        ));
+    }
     Ok(entry)
 }
 
@@ -144,30 +192,40 @@ fn is_pending(group: &TrashItemGroup) -> bool {
     group.is_restorable && !group.is_restored
 }
 
-/// The groups of the old topic, and whether they have offsets of the new one.
-async fn groups(target: &RestoreTarget<'_>, entry: &TrashItem, client: &Client) -> Vec<TrashItemGroup> {
-    let mut groups = entry.groups.clone();
-    for group in &mut groups {
-        group.is_restorable &= target.name() == target.topic;
+/// Waits until the groups of the old topic have offsets of the new one. Also returns whether a coordinator is missing.
+async fn groups(
+    target: &RestoreTarget<'_>,
+    entry: &TrashItem,
+    listing: &TrashListing,
+    client: &Client,
+) -> (Vec<TrashItemGroup>, bool) {
+    let (mut groups, has_same_name) = (BTreeMap::new(), target.name() == target.topic);
+    for mut group in entry.groups.iter().cloned() {
+        group.is_restorable &= has_same_name;
         group.is_restored = false;
+        groups.insert(group.group.clone(), group);
     }
-    let deadline = Deadline::after(OFFSETS_TIMEOUT);
-    let waits = !target.dry_run && target.stall_timeout.is_some();
-    while waits && groups.iter().any(is_pending) && !deadline.has_passed() {
-        let listing = describe_trash(client, Some(target.topic))
-            .await
-            .unwrap_or_default();
-        let Some(now) = listing.entries.iter().find(|other| other.id == entry.id) else {
+    let mut lacks_groups = has_same_name && listing.lacks_groups;
+    let Some(limit) = target.stall_timeout.filter(|_| !target.dry_run) else {
+        return (groups.into_values().collect(), lacks_groups);
+    };
+    let [for_offsets, for_coordinators] = [limit, limit.min(COORDINATOR_TIMEOUT)].map(Deadline::after);
+    let mut pause = Duration::ZERO;
+    while (groups.values().any(is_pending) && !for_offsets.has_passed())
+        || (lacks_groups && !for_coordinators.has_passed())
+    {
+        sleep(std::mem::replace(&mut pause, CHECK_INTERVAL)).await;
+        let Ok(listing) = describe_trash(client, Some(target.topic)).await else {
+            continue;
+        };
+        lacks_groups = listing.lacks_groups;
+        // The groups are listed only as long as their entry.
+        let Some(now) = listing.entries.into_iter().find(|other| other.id == entry.id) else {
             break;
         };
-        for group in &mut groups {
-            if let Some(state) = now.groups.iter().find(|other| other.group == group.group) {
-                group.clone_from(state);
-            }
-        }
-        if groups.iter().any(is_pending) {
-            sleep(CHECK_INTERVAL).await;
-        }
+        // Groups may have been deleted.
+        groups.retain(|_, _| lacks_groups);
+        groups.extend(now.groups.into_iter().map(|group| (group.group.clone(), group)));
     }
-    groups
+    (groups.into_values().collect(), lacks_groups)
 }

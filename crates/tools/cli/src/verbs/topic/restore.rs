@@ -8,8 +8,8 @@ use crate::changes::restore::from_trash::restore_entry;
 use crate::changes::restore::{RestoreTarget, RestoredTopic};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
-use crate::kafka::admin::backup::{NO_BACKUP, describe_backup};
-use crate::kafka::admin::trash::{TrashListing, describe_trash};
+use crate::kafka::admin::backup::describe_backup;
+use crate::kafka::admin::trash::{TrashListing, backup_lacks_topic, describe_trash};
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
 
@@ -22,12 +22,6 @@ const STALLED: &str = "the brokers keep trying, and `strom cluster doctor --admi
 const REFUSED: &str = "`strom backup list` shows the times and deleted topics that can be restored, and \
                        `strom backup verify --from URL` checks a restore point in the object store; \
                        `strom trash list` shows recently deleted records";
-/// Parts of the brokers' refusals if the backup lacks the topic. A damaged backup has the same error code.
-const NOT_IN_BACKUP: [&str; 3] = [
-    NO_BACKUP,
-    "The backup has no topic",
-    "its records are not in the backup",
-];
 
 /// Restore a topic from the backup or else the trash, beside the live topic or after its deletion
 #[derive(Args, Clone, Debug)]
@@ -124,15 +118,10 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
 
 /// The topic's entries in the trash, if the backup lacks the topic and the trash can restore it.
 async fn trash_instead(error: &KafkaError, topic: &str, client: &Client) -> Option<TrashListing> {
-    let KafkaError::Server {
-        code: ErrorCode::InvalidConfig,
-        message: Some(message),
-        ..
-    } = error
-    else {
+    if error.code() != Some(ErrorCode::InvalidConfig) {
         return None;
-    };
-    let lacks_topic = NOT_IN_BACKUP.iter().any(|phrase| message.contains(phrase));
+    }
+    let lacks_topic = backup_lacks_topic(client, topic).await.ok()?;
     if !lacks_topic && describe_backup(client, Some(topic)).await.ok()??.restore_points > 0 {
         return None;
     }

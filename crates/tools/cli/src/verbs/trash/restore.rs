@@ -25,7 +25,7 @@ pub(super) struct RestoreArgs {
     /// Topic config that differs from the original; may be repeated. By default, the new topic keeps all records
     #[arg(long = "config", short = 'c', value_name = "KEY=VALUE")]
     configs: Vec<KeyValue>,
-    /// Restore the topic although records may be missing
+    /// Restore the topic although records may be missing; also applies to its running restore
     #[arg(long)]
     allow_missing: bool,
     /// Return before the records are restored
