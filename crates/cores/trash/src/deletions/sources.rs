@@ -168,7 +168,9 @@ fn loss_of(copy: &TrashCopy, reason: Reason, state: Option<&TrashedPartition>) -
     if first < start && !continues_in_log(reason) {
         losses.push(format!("lacks the offsets {first} to {}", start - 1));
     }
-    if copy.has_gaps {
+    if copy.has_gaps && continues_in_log(reason) {
+        losses.push(format!("lacks some records before offset {end}"));
+    } else if copy.has_gaps {
         losses.push(format!("lacks records between the offsets {start} and {end}"));
     }
     if copy.may_mix_histories {

@@ -151,7 +151,7 @@ fn describe_dirs(broker: &Broker, remote_purges: Vec<u64>) -> v1::ListTrashReply
 fn unpurged_logs(broker: &Broker, image: &Image, topic: Option<&str>) -> Vec<String> {
     let is_listed = |id: TopicId| {
         let name = topic_name(image, id, &PartitionTrash::default());
-        topic.zip(name).is_none_or(|(wanted, name)| wanted == name)
+        topic.is_none() || topic == name.as_deref()
     };
     let problems = broker
         .dirs()
