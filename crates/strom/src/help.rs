@@ -4,7 +4,10 @@ use clap::Command;
 
 /// Headings and their commands. `broker` both manages brokers and runs one.
 const SECTIONS: [(&str, &str); 6] = [
-    ("Data:", "topic, produce, consume, group, txn, schema, connector, trash"),
+    (
+        "Data:",
+        "topic, produce, consume, group, txn, schema, connector, trash",
+    ),
     (
         "Cluster:",
         "cluster, broker, config, apply, backup, mirror, quorum, features",

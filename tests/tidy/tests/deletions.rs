@@ -35,5 +35,8 @@ fn only_listed_files_remove_files_and_objects() {
     }
     let listed: BTreeSet<_> = EXCEPTIONS.iter().map(|path| root().join(path)).collect();
     let differing = Vec::from_iter(found.symmetric_difference(&listed));
-    assert!(differing.is_empty(), "unlisted or unused exceptions: {differing:?}");
+    assert!(
+        differing.is_empty(),
+        "unlisted or unused exceptions: {differing:?}"
+    );
 }

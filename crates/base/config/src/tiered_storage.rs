@@ -143,8 +143,14 @@ mod tests {
     fn objects_are_deleted_once_tiering_was_disabled() {
         use RemoteLogMode::{Deleting, Disabled, Enabled};
         let file = ConfigMap::from([("remote.log.storage.system.enable".to_owned(), "true".to_owned())]);
-        let layers = BrokerLayers { static_broker: &file, ..BrokerLayers::default() };
-        let changed = TopicHistory { tiering_changed_at: MetadataOffset(7), ..TopicHistory::default() };
+        let layers = BrokerLayers {
+            static_broker: &file,
+            ..BrokerLayers::default()
+        };
+        let changed = TopicHistory {
+            tiering_changed_at: MetadataOffset(7),
+            ..TopicHistory::default()
+        };
         assert_eq!(Disabled.after(changed, layers), Deleting);
         assert_eq!(Enabled.after(changed, layers), Enabled);
         assert_eq!(Disabled.after(TopicHistory::default(), layers), Disabled);

@@ -80,8 +80,8 @@ impl Urgency {
     fn of(finding: &Finding) -> Self {
         use FindingKind::{
             BadMachine, BadZone, Balancer, BrokenLink, CutOffNode, DisputedSetting, ExpiringCertificate,
-            IncompleteBackup, KeptLogs, MisplacedKey, NearlyFullDisk, NoRestorePoints, ObjectStore, Restarting,
-            SafeMode, UnpinnedRestore,
+            IncompleteBackup, KeptLogs, MisplacedKey, NearlyFullDisk, NoRestorePoints, ObjectStore,
+            Restarting, SafeMode, UnpinnedRestore,
         };
         match (finding.severity, finding.kind) {
             (Severity::Failure, _) => Urgency::Failure,

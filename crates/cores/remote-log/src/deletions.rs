@@ -59,7 +59,8 @@ impl Deletions {
     }
 
     pub(crate) fn have_segments(&self) -> bool {
-        self.pending().any(|deletion| matches!(deletion.object, ObjectId::Segment(_)))
+        self.pending()
+            .any(|deletion| matches!(deletion.object, ObjectId::Segment(_)))
     }
 
     pub(crate) fn end_delays(&mut self, now: Mono) {

@@ -105,7 +105,9 @@ impl RemoteLog {
         }
         if self.config.trash.retention_ms > 0 && self.config.needed.end == 0 {
             // Only the damaged manifest had the deadlines of the last cuts. Their segments get new ones as orphans.
-            manifest.retired.retain(|one| one.is_diverged || one.removed_index.is_some());
+            manifest
+                .retired
+                .retain(|one| one.is_diverged || one.removed_index.is_some());
         }
         self.become_ready(at, Some(manifest), Some(self.local.end), effects);
     }

@@ -265,7 +265,8 @@ impl RemoteLog {
             self.listing.retry_at(),
             self.deletions.next_due(),
             self.next_expiration(at),
-            self.next_trash_expiry(at).map(|left| at.now + left.min(EXPIRATION_CHECK_MAX)),
+            self.next_trash_expiry(at)
+                .map(|left| at.now + left.min(EXPIRATION_CHECK_MAX)),
             self.cleanup_at,
             waits_for_confirmation.then(|| at.now + CONFIRM_INTERVAL),
             (at.hold == ExpiryHold::All).then(|| at.now + HOLD_CHECK_INTERVAL),

@@ -212,7 +212,9 @@ impl RemotePart {
         let live = self.ranges.clone();
         self.change(|manifest, removed| {
             let trash = &manifest.trash;
-            let due = manifest.retired.extract_if(.., |one| is_due(one, &live) && !trash.keeps(&one.segment));
+            let due = manifest
+                .retired
+                .extract_if(.., |one| is_due(one, &live) && !trash.keeps(&one.segment));
             let due: Vec<_> = due.map(|retired| retired.segment).collect();
             // After an unclean leader election, a part of the segment may still belong to the log.
             let mut named = manifest.segment_ids();

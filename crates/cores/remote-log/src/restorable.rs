@@ -35,7 +35,8 @@ pub struct RestorableRange {
 impl Manifest {
     /// The deleted records of a log that begins at `log_start` for its clients.
     pub fn trashed_ranges(&self, log_start: Offset) -> Vec<RestorableRange> {
-        let (diverged, cuts): (Vec<&RemoteCut>, Vec<&RemoteCut>) = self.trash.cuts.iter().partition(|cut| cut.is_diverged);
+        let (diverged, cuts): (Vec<&RemoteCut>, Vec<&RemoteCut>) =
+            self.trash.cuts.iter().partition(|cut| cut.is_diverged);
         let start = cuts.iter().map(|cut| cut.offsets.start).min();
         let slices = start.map_or_else(Vec::new, |start| self.slices(start..Offset::MAX));
         let mut ranges = ranges_of(&slices, &cuts, log_start);
@@ -61,7 +62,10 @@ impl Manifest {
 
     /// Where these records are, in the log or in its trash. Missing ones leave gaps between the slices.
     pub fn slices(&self, offsets: Range<Offset>) -> Vec<SegmentSlice> {
-        let live_start = self.segments.first().map_or(Offset::MAX, |first| first.id.base_offset);
+        let live_start = self
+            .segments
+            .first()
+            .map_or(Offset::MAX, |first| first.id.base_offset);
         let is_trashed = |one: &&RetiredSegment| !one.is_diverged && self.trash.keeps(&one.segment);
         let trashed = self.retired.iter().filter(is_trashed).map(|one| one.segment);
         let mut slices = cover(trashed.collect(), offsets.start..offsets.end.min(live_start));
@@ -108,14 +112,21 @@ fn ranges_of(slices: &[SegmentSlice], cuts: &[&RemoteCut], log_start: Offset) ->
         let mut own = cuts.to_vec();
         own.retain(|cut| cut.offsets.start.max(first) < cut.offsets.end.min(end).min(log_start));
         let start = own.iter().map(|cut| cut.offsets.start).min()?.max(first);
-        let deleted_end = own.iter().map(|cut| cut.offsets.end).max()?.min(end).min(log_start);
+        let deleted_end = own
+            .iter()
+            .map(|cut| cut.offsets.end)
+            .max()?
+            .min(end)
+            .min(log_start);
         let deleted = run.iter().filter(|slice| slice.offsets.start < deleted_end);
         Some(RestorableRange {
             offsets: start..end,
             deleted_end,
             is_diverged: own.first()?.is_diverged,
             last_epoch: run.iter().map(|slice| slice.segment.id.leader_epoch).max()?,
-            bytes: deleted.map(|slice| slice.segment.records_len).fold(0, u64::saturating_add),
+            bytes: deleted
+                .map(|slice| slice.segment.records_len)
+                .fold(0, u64::saturating_add),
             deleted_at: own.last()?.deleted_at,
             until: own.iter().map(|cut| cut.until).min()?,
         })

@@ -98,8 +98,7 @@ impl RetiredSegment {
         let kept = config.orphan_interval.saturating_mul(DIVERGED_INTERVALS);
         let kept_ms = i64::try_from(kept.as_millis()).unwrap_or(i64::MAX);
         let is_purged = self.removed_index.is_some_and(|index| index < config.trash.purge);
-        (self.is_diverged && !is_purged)
-            .then_some(WallMs(self.removed_at.0.saturating_add(kept_ms)))
+        (self.is_diverged && !is_purged).then_some(WallMs(self.removed_at.0.saturating_add(kept_ms)))
     }
 
     /// Whether the segment may have been part of the log at this restore point, or at a later one. A restore point notes

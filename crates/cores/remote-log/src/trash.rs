@@ -42,12 +42,14 @@ impl RemoteCut {
 
     /// `None` unless `next` continues this cut.
     fn joined(&self, next: &RemoteCut) -> Option<RemoteCut> {
-        (!self.is_diverged && !next.is_diverged && self.offsets.end <= next.offsets.start).then(|| RemoteCut {
-            offsets: self.offsets.start..next.offsets.end,
-            is_diverged: false,
-            deleted_at: self.deleted_at,
-            until: self.until.max(next.until),
-            index: self.index.max(next.index),
+        (!self.is_diverged && !next.is_diverged && self.offsets.end <= next.offsets.start).then(|| {
+            RemoteCut {
+                offsets: self.offsets.start..next.offsets.end,
+                is_diverged: false,
+                deleted_at: self.deleted_at,
+                until: self.until.max(next.until),
+                index: self.index.max(next.index),
+            }
         })
     }
 }

@@ -17,7 +17,11 @@ impl RemoteLog {
     /// `None` if what is deleted now does not enter the trash.
     fn trash_deadline(&self, at: LeaderTime) -> Option<WallMs> {
         let terms = self.config.trash;
-        let until = at.wall.max(at.timestamp).0.saturating_add_unsigned(terms.retention_ms);
+        let until = at
+            .wall
+            .max(at.timestamp)
+            .0
+            .saturating_add_unsigned(terms.retention_ms);
         (terms.retention_ms > 0 || terms.is_restoring).then_some(WallMs(until))
     }
 
@@ -37,7 +41,9 @@ impl RemoteLog {
             true => at.metadata,
             false => changed_at,
         };
-        let until = self.trash_deadline(at).filter(|_| self.rules.keep_deleted_records);
+        let until = self
+            .trash_deadline(at)
+            .filter(|_| self.rules.keep_deleted_records);
         let now = self.trash_time(at);
         let stays = |cut: &RemoteCut| cut.index >= purge && cut.until >= now;
         if !self.part.manifest().trash.cuts.iter().all(stays) {
@@ -64,7 +70,14 @@ impl RemoteLog {
 
     /// The time until the next cut expires.
     pub(crate) fn next_trash_expiry(&self, at: LeaderTime) -> Option<Duration> {
-        let until = self.part.manifest().trash.cuts.iter().map(|cut| cut.until).min()?;
+        let until = self
+            .part
+            .manifest()
+            .trash
+            .cuts
+            .iter()
+            .map(|cut| cut.until)
+            .min()?;
         let left_ms = u64::try_from(until.0.saturating_sub(self.trash_time(at).0)).ok()?;
         Some(Duration::from_millis(left_ms.saturating_add(1)))
     }
@@ -79,7 +92,8 @@ impl RemoteLog {
             return false;
         };
         if orphans.len() < ORPHANS_MAX {
-            self.part.change_trash(|trash| _ = trash.orphans.insert(id, until));
+            self.part
+                .change_trash(|trash| _ = trash.orphans.insert(id, until));
         }
         true
     }
@@ -87,8 +101,16 @@ impl RemoteLog {
     /// Call this at the end of a listing, which has found those that still exist.
     pub(crate) fn forget_expired_orphans(&mut self, at: LeaderTime) {
         let now = self.trash_time(at);
-        if self.part.manifest().trash.orphans.values().any(|until| *until < now) {
-            self.part.change_trash(|trash| trash.orphans.retain(|_, until| *until >= now));
+        if self
+            .part
+            .manifest()
+            .trash
+            .orphans
+            .values()
+            .any(|until| *until < now)
+        {
+            self.part
+                .change_trash(|trash| trash.orphans.retain(|_, until| *until >= now));
         }
     }
 
@@ -102,14 +124,20 @@ impl RemoteLog {
         let manifest = self.part.manifest();
         let first = manifest.slices(0..manifest.log_start).into_iter().next()?;
         let cuts = manifest.trash.cuts.iter().filter(|cut| !cut.is_diverged);
-        let end = cuts.map(|cut| cut.offsets.start).fold(first.offsets.end, Offset::min);
+        let end = cuts
+            .map(|cut| cut.offsets.start)
+            .fold(first.offsets.end, Offset::min);
         (first.offsets.start < end).then_some(first.offsets.start..end)
     }
 
     /// Whether segments that have left the log and the trash stay for restore points.
     pub fn keeps_deleted_for_backup(&self) -> bool {
         let manifest = self.part.manifest();
-        self.config.needed.end > 0 && manifest.retired.iter().any(|one| !manifest.trash.keeps(&one.segment))
+        self.config.needed.end > 0
+            && manifest
+                .retired
+                .iter()
+                .any(|one| !manifest.trash.keeps(&one.segment))
     }
 
     pub(crate) fn is_purging(&self) -> bool {

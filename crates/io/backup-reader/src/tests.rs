@@ -264,10 +264,22 @@ async fn batches_larger_than_a_read_are_read_whole() {
 async fn missing_objects_leave_gaps() {
     let test = TestBackup::write(10).await;
     let store = &test.backup.store;
-    store.delete(vec![test.segments[1].clone()], strom_object_store::DeletionReason::Requested).await.unwrap();
+    store
+        .delete(
+            vec![test.segments[1].clone()],
+            strom_object_store::DeletionReason::Requested,
+        )
+        .await
+        .unwrap();
     let expected = vec![(2, 10), (20, 26)];
     assert_eq!(test.read().await.unwrap(), (expected, only(10..20)));
-    store.delete(vec![test.increments.clone()], strom_object_store::DeletionReason::Requested).await.unwrap();
+    store
+        .delete(
+            vec![test.increments.clone()],
+            strom_object_store::DeletionReason::Requested,
+        )
+        .await
+        .unwrap();
     assert_eq!(test.read().await.unwrap(), (vec![(2, 10)], only(10..26)));
     // Cut off, as by a copy that was interrupted.
     store

@@ -200,7 +200,10 @@ mod tests {
             store.size("a/1").await.unwrap_err(),
             store.list_all("a").await.unwrap_err(),
             store.folders("").await.unwrap_err(),
-            store.delete(vec!["a/1".to_owned()], crate::DeletionReason::Requested).await.unwrap_err(),
+            store
+                .delete(vec!["a/1".to_owned()], crate::DeletionReason::Requested)
+                .await
+                .unwrap_err(),
         ];
         for error in errors {
             assert!(matches!(error, Error::FolderReplaced { .. }), "{error}");

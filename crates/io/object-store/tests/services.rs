@@ -5,7 +5,7 @@ use std::env;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use strom_object_store::{DeletionReason, CacheConfig, CachedObject, DiskCache, Error, ObjectStore};
+use strom_object_store::{CacheConfig, CachedObject, DeletionReason, DiskCache, Error, ObjectStore};
 use tempfile::TempDir;
 
 const MIB: usize = 1024 * 1024;
@@ -72,7 +72,10 @@ async fn objects_are_kept() {
     let bytes = content.len() as u64;
     store.copy(&open(), "a/large", "copy", bytes).await.unwrap();
     assert!(store.get("copy", bytes).await.unwrap() == content);
-    store.delete(vec!["copy".to_owned()], DeletionReason::Requested).await.unwrap();
+    store
+        .delete(vec!["copy".to_owned()], DeletionReason::Requested)
+        .await
+        .unwrap();
 
     let directory = TempDir::new().unwrap();
     let config = CacheConfig {
@@ -112,7 +115,10 @@ async fn errors_name_their_cause() {
         store.put("a", "b".into()).await.unwrap_err(),
         store.get("a", 1).await.unwrap_err(),
         store.list("a").next_page().await.unwrap_err(),
-        store.delete(vec!["a".to_owned()], DeletionReason::Requested).await.unwrap_err(),
+        store
+            .delete(vec!["a".to_owned()], DeletionReason::Requested)
+            .await
+            .unwrap_err(),
     ];
     for error in errors {
         assert!(error.to_string().contains(&expected), "{error}");

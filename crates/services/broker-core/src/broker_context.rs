@@ -171,10 +171,14 @@ impl BrokerContext {
     pub(crate) fn record_producers(&self, key: TopicIdPartition, topic: &str, is_intact: bool) {
         let detail = (!is_intact).then(|| {
             self.report_missing_producers(key, &"damaged snapshot");
-            format!("as the leader, the replica of {topic}-{} could append a late retry twice", key.partition)
+            format!(
+                "as the leader, the replica of {topic}-{} could append a late retry twice",
+                key.partition
+            )
         });
         let until = self.clock.mono() + MISSING_PRODUCERS_REPORTED;
-        self.risks.set_until(Kind::MissingProducers, &key.to_string(), detail, until);
+        self.risks
+            .set_until(Kind::MissingProducers, &key.to_string(), detail, until);
     }
 
     /// Positions that the followers on this broker have yet to send to their leaders.

@@ -22,7 +22,8 @@ use crate::remote_log::remote_mode;
 const TIME_MAX: Duration = Duration::from_secs(4);
 const REQUESTS_MAX: usize = 32;
 const PROBLEMS_MAX: usize = 10;
-const PAUSED: &str = "no objects are deleted while deletions are paused, as in safe mode. See `strom cluster doctor`";
+const PAUSED: &str =
+    "no objects are deleted while deletions are paused, as in safe mode. See `strom cluster doctor`";
 const KEPT_FOR_BACKUP: &str = "uploaded segments stay in the object store until all restore points from before their \
                                deletion have expired, even with strom.backup.disable";
 const MORE_OBSTACLES: &str = "there are more such partitions";
@@ -99,7 +100,9 @@ pub async fn remote_copies(broker: &Broker, image: &Image, topic: Option<&str>) 
         if is_needed {
             copies.purge_obstacles.insert(KEPT_FOR_BACKUP.to_owned());
         } else if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
-            copies.pending_purges.extend(purges_of(image, id).map(|purge| purge.id));
+            copies
+                .pending_purges
+                .extend(purges_of(image, id).map(|purge| purge.id));
         }
     }
     if !copies.pending_purges.is_empty() && broker.context().expiry_clock().holds_all() {
@@ -157,7 +160,12 @@ impl RemoteCopies {
         self.purge_obstacles.insert(obstacle);
     }
 
-    fn add_deleted(&mut self, deleted: &DeletedPartition, manifest: Result<Option<Manifest>, String>, now: WallMs) {
+    fn add_deleted(
+        &mut self,
+        deleted: &DeletedPartition,
+        manifest: Result<Option<Manifest>, String>,
+        now: WallMs,
+    ) {
         let (key, local_start) = (deleted.key, deleted.local_start.unwrap_or(0));
         let manifest = match manifest {
             Ok(manifest) => manifest,
@@ -181,10 +189,20 @@ impl RemoteCopies {
         self.add_ranges(key, log.into_iter().collect(), Reason::TopicDeleted, now);
     }
 
-    fn add_ranges(&mut self, key: TopicIdPartition, ranges: Vec<RestorableRange>, reason: Reason, now: WallMs) {
+    fn add_ranges(
+        &mut self,
+        key: TopicIdPartition,
+        ranges: Vec<RestorableRange>,
+        reason: Reason,
+        now: WallMs,
+    ) {
         self.ranges.extend(ranges.into_iter().map(|range| RemoteRange {
             partition: key,
-            reason: if range.is_diverged { Reason::Truncated } else { reason },
+            reason: if range.is_diverged {
+                Reason::Truncated
+            } else {
+                reason
+            },
             offsets: range.offsets,
             deleted_end: range.deleted_end,
             last_epoch: range.last_epoch,
@@ -197,7 +215,9 @@ impl RemoteCopies {
     fn add_problem(&mut self, topic: &str, key: TopicIdPartition, cause: &str) {
         if self.problems.len() < PROBLEMS_MAX {
             let number = key.partition;
-            self.problems.push(format!("the object store may have deleted records of {topic}-{number}: {cause}"));
+            self.problems.push(format!(
+                "the object store may have deleted records of {topic}-{number}: {cause}"
+            ));
         }
     }
 }
@@ -253,7 +273,11 @@ fn deleted_partitions(broker: &Broker, image: &Image, wanted: Option<&str>) -> V
     deleted
 }
 
-async fn read_manifest(broker: &Broker, key: TopicIdPartition, deadline: Instant) -> Result<Option<Manifest>, String> {
+async fn read_manifest(
+    broker: &Broker,
+    key: TopicIdPartition,
+    deadline: Instant,
+) -> Result<Option<Manifest>, String> {
     let storage = broker.context().remote_storage();
     let storage = storage.ok_or("the broker has no strom.object.store.url")?;
     let manifests = ManifestReader::new(storage.requests(), &storage.cluster_id, key);
@@ -294,7 +318,11 @@ mod tests {
 
     #[test]
     fn an_unreachable_store_and_a_hidden_manifest_are_problems() {
-        for (local_start, manifest, problems) in [(0, Ok(None), 0), (30, Ok(None), 1), (0, Err("denied".to_owned()), 1)] {
+        for (local_start, manifest, problems) in [
+            (0, Ok(None), 0),
+            (30, Ok(None), 1),
+            (0, Err("denied".to_owned()), 1),
+        ] {
             let deleted = DeletedPartition {
                 key: TopicIdPartition::new(TopicId::from_bytes([7; 16]), 0),
                 topic: "orders".to_owned(),

@@ -99,7 +99,10 @@ mod tests {
         );
         progress.solved("orders-1");
         progress.set_from_trash(2);
-        assert_eq!(progress.describe().unwrap(), "restoring 2 partitions from the trash");
+        assert_eq!(
+            progress.describe().unwrap(),
+            "restoring 2 partitions from the trash"
+        );
         progress.set_partitions(0);
         assert_eq!(progress.describe(), None);
     }

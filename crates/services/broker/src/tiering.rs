@@ -166,7 +166,8 @@ impl RemoteLogs {
             self.start_searches();
             self.forget_ended_waits();
             let changed = take(&mut *self.inner.changed.lock());
-            let all = self.follow_trash(&mut image) || compared.is_none_or(|at| at.elapsed() >= compare_every);
+            let all =
+                self.follow_trash(&mut image) || compared.is_none_or(|at| at.elapsed() >= compare_every);
             if all {
                 compared = Some(Instant::now());
             }

@@ -83,7 +83,9 @@ fn ignored(key: &v1::MisplacedKey) -> Finding {
     let (ending, ids) = (verb(key.brokers.len(), "", "s"), listed(&key.brokers));
     let cause = format!("{} has no effect for broker{ending} {ids}", key.name);
     Finding::new(Warning, MisplacedKey, Subject::Cluster, cause)
-        .evidence("Only the controllers read this key, and they ignore the dynamic configs of single brokers.")
+        .evidence(
+            "Only the controllers read this key, and they ignore the dynamic configs of single brokers.",
+        )
         .advice("Set it as the default of all brokers, and delete it for each broker.")
 }
 
@@ -158,6 +160,9 @@ mod tests {
             ..Default::default()
         });
         add(&facts, &mut findings);
-        assert_eq!(findings[0].cause, "strom.backup.interval.ms has no effect for brokers 1, 2");
+        assert_eq!(
+            findings[0].cause,
+            "strom.backup.interval.ms has no effect for brokers 1, 2"
+        );
     }
 }

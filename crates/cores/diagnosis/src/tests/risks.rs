@@ -27,7 +27,10 @@ fn assert_finds(facts: &Facts, kind: FindingKind) {
 #[test]
 fn brokers_with_the_same_risk_share_a_finding() {
     assert_finds(&reported(Kind::KeptLogs), FindingKind::KeptLogs);
-    assert_finds(&reported(Kind::MissingProducers), FindingKind::MissingProducerState);
+    assert_finds(
+        &reported(Kind::MissingProducers),
+        FindingKind::MissingProducerState,
+    );
 }
 
 #[test]

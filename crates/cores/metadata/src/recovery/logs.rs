@@ -106,5 +106,7 @@ fn is_current(newest: &Image, broker: &SurveyedBroker, dir: &v1::DirectoryLogs) 
     let id = Uuid::from_slice(&dir.directory_id).unwrap_or_default();
     let registered = newest.broker(BrokerId(broker.reply.broker_id));
     registered.is_some_and(|it| it.directories.iter().any(|dir| dir.id == id))
-        && !broker.positions.is_behind(&newest.safeguards.directory_positions, id)
+        && !broker
+            .positions
+            .is_behind(&newest.safeguards.directory_positions, id)
 }

@@ -73,8 +73,14 @@ impl TrashedSegments {
         let stored = leader.segments_between(leader.deleted_end(), stored_end);
         self.0.extend(stored.iter().map(|segment| (segment.id, until)));
         self.0.retain(|_, until| *until > now);
-        match self.0.keys().find(|id| !store.objects.contains_key(&ObjectId::Segment(**id))) {
-            Some(id) => Err(format!("{id:?} was deleted before its time in the trash had ended")),
+        match self
+            .0
+            .keys()
+            .find(|id| !store.objects.contains_key(&ObjectId::Segment(**id)))
+        {
+            Some(id) => Err(format!(
+                "{id:?} was deleted before its time in the trash had ended"
+            )),
             None => Ok(()),
         }
     }

@@ -13,7 +13,10 @@ const TERMS: TrashTerms = TrashTerms {
 };
 
 fn configure(bench: &mut Bench, mode: RemoteMode, trash: TrashTerms) -> Vec<Effect> {
-    bench.step(Event::ConfigChanged(Config { trash, ..config(mode) }))
+    bench.step(Event::ConfigChanged(Config {
+        trash,
+        ..config(mode)
+    }))
 }
 
 fn led(mode: RemoteMode, former: Manifest, log: LocalLog) -> Bench {
@@ -36,7 +39,9 @@ fn with_cut() -> Bench {
 /// The start, the end of the deleted records, and the end.
 fn restorable(bench: &Bench) -> Vec<(Offset, Offset, Offset)> {
     let ranges = bench.log.trashed_ranges(bench.log.local.start).into_iter();
-    ranges.map(|one| (one.offsets.start, one.deleted_end, one.offsets.end)).collect()
+    ranges
+        .map(|one| (one.offsets.start, one.deleted_end, one.offsets.end))
+        .collect()
 }
 
 fn retired(bench: &Bench) -> usize {
@@ -45,7 +50,11 @@ fn retired(bench: &Bench) -> usize {
 
 fn listing(id: SegmentId, modified: WallMs) -> Event {
     Event::Listed {
-        objects: vec![ListedObject { id: id.into(), bytes: 110, modified }],
+        objects: vec![ListedObject {
+            id: id.into(),
+            bytes: 110,
+            modified,
+        }],
         is_last: true,
     }
 }
@@ -58,7 +67,10 @@ fn deleted_records_keep_their_deadline_with_another_leader_and_setting() {
     configure(&mut bench, RemoteMode::Enabled, TrashTerms::default());
     bench.pass(GRACE);
     assert_eq!((restorable(&bench), retired(&bench)), (vec![(0, 25, 40)], 2));
-    assert_eq!(bench.log.next_tick(), Some(bench.at.now + Duration::from_millis(1)));
+    assert_eq!(
+        bench.log.next_tick(),
+        Some(bench.at.now + Duration::from_millis(1))
+    );
     bench.pass_second();
     assert_eq!((restorable(&bench), retired(&bench)), (vec![], 0));
 }
@@ -69,7 +81,10 @@ fn the_trash_outlasts_a_jump_of_the_clocks_and_a_restore() {
     let (from, length_ms) = (bench.at.wall, 1_000_000_000);
     bench.at.wall.0 += length_ms;
     bench.at.hold = ExpiryHold::Jump { from, length_ms };
-    let restoring = TrashTerms { is_restoring: true, ..TrashTerms::default() };
+    let restoring = TrashTerms {
+        is_restoring: true,
+        ..TrashTerms::default()
+    };
     bench.pass_second();
     configure(&mut bench, RemoteMode::Enabled, restoring);
     bench.at.hold = ExpiryHold::None;
@@ -84,8 +99,15 @@ fn the_trash_outlasts_a_jump_of_the_clocks_and_a_restore() {
 fn only_records_of_a_tiered_log_enter_the_trash() {
     for mode in [RemoteMode::Disabled, RemoteMode::BackedUp] {
         for (is_backup_only, expected) in [(false, vec![(0, 30, 40)]), (true, vec![])] {
-            let former = Manifest { is_backup_only, ..manifest(&[(0, 40)]) };
-            assert_eq!(restorable(&led(mode, former, local(30, 40))), expected, "{mode:?}");
+            let former = Manifest {
+                is_backup_only,
+                ..manifest(&[(0, 40)])
+            };
+            assert_eq!(
+                restorable(&led(mode, former, local(30, 40))),
+                expected,
+                "{mode:?}"
+            );
         }
     }
 }
@@ -95,7 +117,13 @@ fn diverged_records_are_restored_alone_until_a_purge() {
     let mut bench = led(RemoteMode::Enabled, manifest(&[(0, 40)]), local(20, 20));
     assert_eq!(restorable(&bench), [(25, 40, 40)]);
     let manifest = bench.log.part.manifest();
-    assert_eq!((manifest.diverged_slices(25..40).len(), manifest.slices(25..40).len()), (2, 0));
+    assert_eq!(
+        (
+            manifest.diverged_slices(25..40).len(),
+            manifest.slices(25..40).len()
+        ),
+        (2, 0)
+    );
     let purge = MetadataOffset(51);
     configure(&mut bench, RemoteMode::Enabled, TrashTerms { purge, ..TERMS });
     assert_eq!(retired(&bench), 0);
@@ -129,7 +157,10 @@ fn the_time_of_an_orphan_begins_when_it_is_found() {
         let recorded = written(&bench.step(listing(orphan, WallMs(0)))).unwrap();
         assert_eq!(Manifest::decode(&recorded.encode().into()).unwrap(), *recorded);
         bench.step(Event::ManifestWritten);
-        assert_eq!(deleted(&bench.pass(DELETE_DELAY)).contains(&orphan.into()), is_deleted);
+        assert_eq!(
+            deleted(&bench.pass(DELETE_DELAY)).contains(&orphan.into()),
+            is_deleted
+        );
         bench.step(Event::Deleted);
     }
 }
@@ -147,7 +178,12 @@ fn many_small_cuts_are_joined() {
 
 #[test]
 fn a_deleted_topic_returns_without_its_earlier_deletions() {
-    let log = with_cut().log.part.manifest().deleted_log(WallMs(1), WallMs(2)).unwrap();
+    let log = with_cut()
+        .log
+        .part
+        .manifest()
+        .deleted_log(WallMs(1), WallMs(2))
+        .unwrap();
     assert_eq!((log.offsets, log.bytes), (25..40, 200));
 }
 

@@ -44,12 +44,19 @@ async fn a_segment_replaces_a_deleted_increment() {
         assert_eq!((log.segments().count(), log.missing.len()), (1, 0));
 
         test.write_manifest(3, 2).await;
-        test.backup.store.delete(vec![older], strom_object_store::DeletionReason::Requested).await.unwrap();
+        test.backup
+            .store
+            .delete(vec![older], strom_object_store::DeletionReason::Requested)
+            .await
+            .unwrap();
         let mut expected = (vec![(2, 10), (10, 20), (20, 26)], vec![]);
         if is_tail_lost {
             test.backup
                 .store
-                .delete(vec![test.increments.clone()], strom_object_store::DeletionReason::Requested)
+                .delete(
+                    vec![test.increments.clone()],
+                    strom_object_store::DeletionReason::Requested,
+                )
                 .await
                 .unwrap();
             expected = (vec![(2, 10), (10, 20)], vec![26]);

@@ -110,7 +110,12 @@ impl PieceIndex {
 
     /// Forgets the pieces of these objects, and returns their files.
     pub(super) fn remove_objects(&mut self, is_removed: impl Fn(&str) -> bool) -> Vec<FileNumber> {
-        let ids: Vec<PieceId> = self.pieces.keys().filter(|id| is_removed(&id.object)).cloned().collect();
+        let ids: Vec<PieceId> = self
+            .pieces
+            .keys()
+            .filter(|id| is_removed(&id.object))
+            .cloned()
+            .collect();
         ids.iter().filter_map(|id| Some(self.remove(id)?.file)).collect()
     }
 

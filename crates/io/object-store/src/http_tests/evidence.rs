@@ -63,7 +63,12 @@ async fn a_lost_upload_is_not_a_missing_object() {
 #[tokio::test(start_paused = true)]
 async fn a_missing_blob_counts_as_deleted() {
     let script = Script::new([error(202, "BlobNotFound")]);
-    assert_eq!(azure(&script).delete(vec!["a".to_owned()], crate::DeletionReason::Requested).await, Ok(()));
+    assert_eq!(
+        azure(&script)
+            .delete(vec!["a".to_owned()], crate::DeletionReason::Requested)
+            .await,
+        Ok(())
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -74,7 +79,10 @@ async fn a_locked_object_is_tried_once() {
     );
     let google = open("gs://logs", &[("GOOGLE_BEARER_TOKEN", "hunter2")], &in_google).unwrap();
     for (store, script) in [(azure(&in_azure), in_azure), (google, in_google)] {
-        let found = store.delete(vec!["a".to_owned()], crate::DeletionReason::Requested).await.unwrap_err();
+        let found = store
+            .delete(vec!["a".to_owned()], crate::DeletionReason::Requested)
+            .await
+            .unwrap_err();
         assert_eq!(found.kind(), ErrorKind::Locked, "{found}");
         assert_eq!(script.requests().len(), 1);
     }
@@ -83,7 +91,12 @@ async fn a_locked_object_is_tried_once() {
 #[tokio::test(start_paused = true)]
 async fn a_locked_object_does_not_hide_other_errors() {
     let script = Script::new([error(403, "RetentionPolicyNotMet"), error(403, "AccessDenied")]);
-    let found = s3(&script).delete(vec!["a".to_owned(), "b".to_owned()], crate::DeletionReason::Requested).await;
+    let found = s3(&script)
+        .delete(
+            vec!["a".to_owned(), "b".to_owned()],
+            crate::DeletionReason::Requested,
+        )
+        .await;
     assert_eq!(found.unwrap_err().kind(), ErrorKind::Denied);
 }
 

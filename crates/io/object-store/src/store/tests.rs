@@ -69,7 +69,10 @@ async fn objects_are_written_read_listed_and_deleted() {
         assert!(names(&store, "missing").await.is_empty());
 
         let all = ["a/b/1", "a/b/c/2", "a/bc/3", "missing"].map(str::to_owned);
-        store.delete(all.to_vec(), crate::DeletionReason::Requested).await.unwrap();
+        store
+            .delete(all.to_vec(), crate::DeletionReason::Requested)
+            .await
+            .unwrap();
         assert!(names(&store, "").await.is_empty());
     }
     assert_eq!(
@@ -181,7 +184,10 @@ async fn late_requests_survive_their_sender() {
     sleep(late * 2).await;
     assert_eq!(store.get("a", 1).await.unwrap(), "b");
 
-    faulty.delete(vec!["a".to_owned()], crate::DeletionReason::Requested).await.unwrap();
+    faulty
+        .delete(vec!["a".to_owned()], crate::DeletionReason::Requested)
+        .await
+        .unwrap();
     store.put("a", "c".into()).await.unwrap();
     sleep(late * 2).await;
     assert_eq!(store.get("a", 1).await.unwrap_err().kind(), ErrorKind::NotFound);
@@ -212,6 +218,11 @@ async fn requests_wait_for_the_decision_and_refused_ones_have_no_effect() {
     assert_eq!(store.list_all("").await, Err(refusal.clone()));
     store.set_access(Access::ReadOnly(refusal.clone()));
     assert_eq!(store.put("kept", "x".into()).await, Err(refusal.clone()));
-    assert_eq!(store.delete(vec!["kept".into()], crate::DeletionReason::Requested).await, Err(refusal));
+    assert_eq!(
+        store
+            .delete(vec!["kept".into()], crate::DeletionReason::Requested)
+            .await,
+        Err(refusal)
+    );
     assert_eq!(store.size("kept").await, Ok(0));
 }

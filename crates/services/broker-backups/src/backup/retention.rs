@@ -27,7 +27,10 @@ impl Backup {
         now: WallMs,
     ) -> Result<Duration, BackupError> {
         let (image, reader) = ((self.inner.images)(), store.reader());
-        let (current, delay) = (self.period(&image, RETENTION), self.period(&image, "strom.trash.retention.ms"));
+        let (current, delay) = (
+            self.period(&image, RETENTION),
+            self.period(&image, "strom.trash.retention.ms"),
+        );
         if image.feature_level() < TRASH_LEVEL || delay.is_zero() {
             return Ok(current);
         }

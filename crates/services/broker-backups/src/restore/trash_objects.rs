@@ -46,12 +46,17 @@ impl Restores {
         from: &v1::TrashSource,
         filling: &LogFilling,
     ) -> Result<(), RestoreError> {
-        let (offsets, log_end) = (from.start_offset..from.remote_end_offset, filling.log.log_end_offset());
+        let (offsets, log_end) = (
+            from.start_offset..from.remote_end_offset,
+            filling.log.log_end_offset(),
+        );
         if log_end.max(offsets.start) >= offsets.end {
             return Ok(());
         }
         let Some(storage) = self.broker.context().remote_storage() else {
-            return Err(RestoreError::Waiting("the broker has no strom.object.store.url".to_owned()));
+            return Err(RestoreError::Waiting(
+                "the broker has no strom.object.store.url".to_owned(),
+            ));
         };
         let restore = ObjectRestore {
             restores: self,
@@ -60,7 +65,10 @@ impl Restores {
             filling,
         };
         let slices = restore.slices(key, offsets.clone()).await?;
-        let config = self.broker.partitions().topic_config(&self.broker.metadata().image(), key.topic_id);
+        let config = self
+            .broker
+            .partitions()
+            .topic_config(&self.broker.metadata().image(), key.topic_id);
         if config.remote_log.is_readable() && log_end <= offsets.start {
             Box::pin(restore.copy_stable(key, &slices, config.history.tiering_changed_at)).await?;
         }
@@ -69,18 +77,29 @@ impl Restores {
 }
 
 impl ObjectRestore<'_> {
-    async fn slices(&self, key: TopicIdPartition, offsets: Range<Offset>) -> Result<Vec<SegmentSlice>, RestoreError> {
+    async fn slices(
+        &self,
+        key: TopicIdPartition,
+        offsets: Range<Offset>,
+    ) -> Result<Vec<SegmentSlice>, RestoreError> {
         let image = self.restores.broker.metadata().image();
         let witness = image.safeguards().witnesses.manifest(self.source.partition);
         let witness = witness.map(|witness| ManifestWitness::from(witness).id);
         let Some(manifest) = self.source.intact(witness).await.map_err(RestoreError::Waiting)? else {
-            return Err(RestoreError::Waiting(format!("{} is empty", self.source.folder.manifests())));
+            return Err(RestoreError::Waiting(format!(
+                "{} is empty",
+                self.source.folder.manifests()
+            )));
         };
-        let trash = image.topic_restore(key.topic_id).and_then(|restore| restore.trash.as_ref());
-        Ok(match trash.is_some_and(|trash| trash.reason() == Reason::Truncated) {
-            true => manifest.diverged_slices(offsets),
-            false => manifest.slices(offsets),
-        })
+        let trash = image
+            .topic_restore(key.topic_id)
+            .and_then(|restore| restore.trash.as_ref());
+        Ok(
+            match trash.is_some_and(|trash| trash.reason() == Reason::Truncated) {
+                true => manifest.diverged_slices(offsets),
+                false => manifest.slices(offsets),
+            },
+        )
     }
 
     /// Gives the new log a remote part, and lets its local log begin after that.
@@ -157,7 +176,10 @@ impl ObjectRestore<'_> {
     async fn append_slice(&self, slice: &SegmentSlice) -> Result<(), RestoreError> {
         let mut reader = batches_of(&self.source, slice);
         while let Some(batches) = reader.next_batches().await? {
-            let (from, mut parts) = (self.filling.log.log_end_offset().max(slice.offsets.start), Vec::new());
+            let (from, mut parts) = (
+                self.filling.log.log_end_offset().max(slice.offsets.start),
+                Vec::new(),
+            );
             for batch in batches {
                 let (base_offset, next_offset) = (batch.header.base_offset, batch.header.next_offset());
                 if from < next_offset && base_offset < slice.offsets.end {
@@ -190,7 +212,9 @@ impl ObjectRestore<'_> {
             return Ok(());
         }
         self.accept_loss(missing.clone()).await?;
-        self.filling.abort_transactions_before(missing.start, missing.end).await
+        self.filling
+            .abort_transactions_before(missing.start, missing.end)
+            .await
     }
 
     async fn accept_loss(&self, missing: Range<Offset>) -> Result<(), RestoreError> {
@@ -221,11 +245,16 @@ async fn stable_end(source: &ManifestReader, slices: &[SegmentSlice]) -> Result<
             Err(error) if is_unreadable(&error) => None,
             Err(error) => return Err(error),
         };
-        if let Some(end) = snapshot.and_then(|snapshot| snapshot_stable_offset(&snapshot, slice.offsets.end)) {
+        if let Some(end) = snapshot.and_then(|snapshot| snapshot_stable_offset(&snapshot, slice.offsets.end))
+        {
             return Ok(end);
         }
     }
-    Ok(slices.iter().rev().nth(FOOTERS_MAX).map_or(0, |slice| slice.offsets.end))
+    Ok(slices
+        .iter()
+        .rev()
+        .nth(FOOTERS_MAX)
+        .map_or(0, |slice| slice.offsets.end))
 }
 
 /// Writes the slice as the segment `id` of another partition. It gets no producer snapshot, because no producer has
@@ -257,7 +286,10 @@ async fn rewrite(
             object.write(records).await?;
         }
     }
-    let state = SegmentState { aborted, producers: None };
+    let state = SegmentState {
+        aborted,
+        producers: None,
+    };
     let (footer, uploaded) = indexer.finish(state).map_err(invalid)?;
     object.write(footer).await?;
     object.finish().await?;
@@ -282,7 +314,11 @@ mod tests {
             ManifestReader::new(store.clone(), "c", key)
         });
         let (producer_id, leader_epoch) = (ProducerId(7), LeaderEpoch(1));
-        let id = SegmentId { base_offset: 0, leader_epoch, uuid: uuid::Uuid::nil() };
+        let id = SegmentId {
+            base_offset: 0,
+            leader_epoch,
+            uuid: uuid::Uuid::nil(),
+        };
         let (mut indexer, mut object) = (SegmentIndexer::new(Upload { id, end_offset: 3 }), Vec::new());
         for offset in 0..3 {
             let mut builder = BatchBuilder::new().producer(producer_id, ProducerEpoch(0), 0);
@@ -293,14 +329,24 @@ mod tests {
             object.extend_from_slice(&batch);
         }
         let state = SegmentState {
-            aborted: vec![AbortedTransaction { producer_id, first_offset: 0, last_offset: 9 }],
+            aborted: vec![AbortedTransaction {
+                producer_id,
+                first_offset: 0,
+                last_offset: 9,
+            }],
             producers: Some("snapshot".into()),
         };
         let (footer, uploaded) = indexer.finish(state).unwrap();
         object.extend_from_slice(&footer);
-        store.put(&source.folder.name(id.into()), object.into()).await.unwrap();
+        store
+            .put(&source.folder.name(id.into()), object.into())
+            .await
+            .unwrap();
 
-        let slice = SegmentSlice { segment: uploaded.segment, offsets: 1..2 };
+        let slice = SegmentSlice {
+            segment: uploaded.segment,
+            offsets: 1..2,
+        };
         let id = SegmentId { base_offset: 1, ..id };
         let copied = rewrite(&source, &slice, &target, id).await.unwrap();
         let mut reader = SegmentBatches::new(store, &target.folder, copied.segment);

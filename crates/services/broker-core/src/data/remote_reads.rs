@@ -132,7 +132,9 @@ impl RemoteReads {
         let mut purged = shared.purged.lock().await;
         let (mut ids, mut folders, mut last) = (Vec::new(), Vec::new(), *purged);
         for purge in image.trash_purges().filter(|purge| purge.index > *purged) {
-            let topic = topic_id(&purge.topic_id).ok().filter(|_| !purge.topic_id.is_empty());
+            let topic = topic_id(&purge.topic_id)
+                .ok()
+                .filter(|_| !purge.topic_id.is_empty());
             folders.push(topic.map_or_else(String::new, |id| topic_folder(&shared.cluster_id, id)));
             ids.push(purge.id);
             last = last.max(purge.index);

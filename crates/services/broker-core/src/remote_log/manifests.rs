@@ -55,7 +55,9 @@ impl ManifestReader {
     pub async fn intact(&self, witness: Option<ManifestId>) -> Result<Option<Manifest>, String> {
         match self.newest(witness).await.map_err(|error| error.to_string())? {
             NewestManifest::Read(manifest) => Ok(manifest),
-            NewestManifest::Unreadable(id) => Err(format!("{} is damaged or missing", self.folder.name(id.into()))),
+            NewestManifest::Unreadable(id) => {
+                Err(format!("{} is damaged or missing", self.folder.name(id.into())))
+            }
         }
     }
 

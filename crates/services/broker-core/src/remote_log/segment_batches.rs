@@ -32,7 +32,10 @@ impl SegmentBatches {
     }
 
     pub async fn footer(&self) -> Result<SegmentFooter, Error> {
-        let range = self.segment.footer_range().map_err(|error| self.damaged(&error))?;
+        let range = self
+            .segment
+            .footer_range()
+            .map_err(|error| self.damaged(&error))?;
         let bytes = self.store.get_range(&self.name, range).await?;
         SegmentFooter::decode(&bytes).map_err(|error| self.damaged(&error))
     }
@@ -51,10 +54,14 @@ impl SegmentBatches {
             for batch in &batches {
                 // The CRC does not cover the base offset.
                 let expected = self.checked.next_offset();
-                if !self.segment.has_gaps && batch.header.base_offset >= self.segment.end_offset.max(expected + 1) {
+                if !self.segment.has_gaps
+                    && batch.header.base_offset >= self.segment.end_offset.max(expected + 1)
+                {
                     return Err(self.damaged(&format!("the batch with offset {expected} is missing")));
                 }
-                self.checked.push(&batch.bytes).map_err(|error| self.damaged(&error))?;
+                self.checked
+                    .push(&batch.bytes)
+                    .map_err(|error| self.damaged(&error))?;
             }
             if !batches.is_empty() {
                 return Ok(Some(batches));

@@ -78,7 +78,9 @@ impl KeptLogsCheck {
 /// Updates the broker's status, and returns the text for the probes.
 fn report_kept_logs(broker: &Broker) -> Option<String> {
     let folder = broker.dirs().online().find_map(|dir| dir.kept_logs());
-    let detail = folder.as_ref().map(|path| format!("the records are in {}", path.display()));
+    let detail = folder
+        .as_ref()
+        .map(|path| format!("the records are in {}", path.display()));
     broker.context().risks().set(Kind::KeptLogs, "", detail);
     let folder = folder?;
     Some(format!(

@@ -71,7 +71,8 @@ fn check_file_systems(broker: &Broker) {
     spawn_blocking(move || {
         for dir in log_dirs {
             let (name, other) = (dir.display().to_string(), first_neighbour(&dir, &own));
-            let detail = other.map(|other| format!("{name} is on the same file system as {}", other.display()));
+            let detail =
+                other.map(|other| format!("{name} is on the same file system as {}", other.display()));
             context.risks().set(Kind::SharedFileSystem, &name, detail);
         }
     });

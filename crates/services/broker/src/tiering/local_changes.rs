@@ -11,7 +11,7 @@ use strom_log::LogError;
 use strom_metadata::SAFE_MODE_LEVEL;
 use strom_remote_log::{Config, ConfirmedCopies, Event, Leadership, RemoteLog, RemoteMode};
 use strom_tasks::{Shutdown, random_id};
-use strom_types::{ProcessMutant, LeaderEpoch, Offset, WallMs};
+use strom_types::{LeaderEpoch, Offset, ProcessMutant, WallMs};
 use tracing::{debug, warn};
 
 use super::{PartitionChange, RemoteLogs, local_log, trash};

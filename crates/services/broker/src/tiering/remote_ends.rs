@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use strom_broker_core::remote_log::manifests::{ManifestReader, NewestManifest};
 use strom_backup_reader::{BackupError, read_footer};
 use strom_broker_core::partition::Partition;
+use strom_broker_core::remote_log::manifests::{ManifestReader, NewestManifest};
 use strom_log::inspect::is_producer_snapshot;
 use strom_metadata::PartitionState;
 use strom_object_store::ErrorKind;
@@ -73,7 +73,10 @@ impl RemoteLogs {
         let clock = self.inner.broker.clock();
         let (began, mut pause) = (clock.mono(), PAUSE_MIN);
         let mut found = self.search_once(key, start).await;
-        let (risks, subject) = (self.inner.broker.context().risks(), format!("{key} {}", epoch.get()));
+        let (risks, subject) = (
+            self.inner.broker.context().risks(),
+            format!("{key} {}", epoch.get()),
+        );
         while found.is_none()
             && let Some(partition) = self.inner.broker.partitions().get(key)
             && partition.leader().1 == epoch

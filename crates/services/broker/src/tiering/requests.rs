@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use strom_broker_core::remote_log::manifests::{ManifestError, NewestManifest};
 use strom_broker_core::partition::Partition;
+use strom_broker_core::remote_log::manifests::{ManifestError, NewestManifest};
 use strom_log::{LogError, ReadError};
 use strom_object_store::{DeletionReason, Error as StoreError, ObjectStore};
 use strom_remote_log::{

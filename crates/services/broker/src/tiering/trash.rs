@@ -12,7 +12,10 @@ use super::RemoteLogs;
 
 /// A topic that was never tiered has its trash only on the disks.
 pub(super) fn terms(image: &Image, topic: TopicId, config: &TopicConfig) -> TrashTerms {
-    if image.topic(topic).is_some_and(|topic| !topic.may_have_remote_data) {
+    if image
+        .topic(topic)
+        .is_some_and(|topic| !topic.may_have_remote_data)
+    {
         return TrashTerms::default();
     }
     let last_purge = purges_of(image, topic).map(|purge| purge.index).max();
@@ -37,6 +40,7 @@ impl RemoteLogs {
             tokio::spawn(async move { reads.apply_purges(&image).await });
         }
         let mut restores = image.topic_restores();
-        has_purge || restores.any(|(id, restore)| restore.trash.is_some() && before.topic_restore(id).is_none())
+        has_purge
+            || restores.any(|(id, restore)| restore.trash.is_some() && before.topic_restore(id).is_none())
     }
 }

@@ -32,7 +32,9 @@ impl RequestSender {
                     () = this.logs.inner.stopped.cancelled() => {}
                     _ = this.verify(segments, end) => {}
                 }
-                this.partition.remote().change(this.leader_epoch, |led| led.copies.is_verifying = false);
+                this.partition
+                    .remote()
+                    .change(this.leader_epoch, |led| led.copies.is_verifying = false);
             });
             let _ = timeout(WAIT_MAX, task).await;
         }
@@ -48,7 +50,11 @@ impl RequestSender {
                 let (topic, partition) = (self.partition.topic(), self.partition.key().partition);
                 warn!(%topic, partition, %error, "cannot verify a segment in the object store, so its local copy stays");
                 if is_unreadable(&error) {
-                    self.logs.step(&self.partition, self.leader_epoch, Event::SegmentDamaged(segment.id));
+                    self.logs.step(
+                        &self.partition,
+                        self.leader_epoch,
+                        Event::SegmentDamaged(segment.id),
+                    );
                 }
                 return None;
             }

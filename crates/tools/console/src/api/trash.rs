@@ -37,15 +37,23 @@ pub(super) async fn list(user: User) -> Result<Json<RestorableEntries>, ApiError
     entries(&user, None).await
 }
 
-pub(super) async fn of_topic(user: User, Path(name): Path<String>) -> Result<Json<RestorableEntries>, ApiError> {
+pub(super) async fn of_topic(
+    user: User,
+    Path(name): Path<String>,
+) -> Result<Json<RestorableEntries>, ApiError> {
     entries(&user, Some(name.as_str())).await
 }
 
 async fn entries(user: &User, topic: Option<&str>) -> Result<Json<RestorableEntries>, ApiError> {
     let listing = describe_trash(&user.session.trash_client, topic).await?;
     let entries = listing.entries.into_iter().map(|item| {
-        let configs = item.restore_configs().map(|(key, value)| (key.to_owned(), value.to_owned()));
-        RestorableEntry { restore_configs: BTreeMap::from(configs), item }
+        let configs = item
+            .restore_configs()
+            .map(|(key, value)| (key.to_owned(), value.to_owned()));
+        RestorableEntry {
+            restore_configs: BTreeMap::from(configs),
+            item,
+        }
     });
     Ok(Json(RestorableEntries {
         entries: entries.collect(),
@@ -54,7 +62,10 @@ async fn entries(user: &User, topic: Option<&str>) -> Result<Json<RestorableEntr
     }))
 }
 
-pub(super) async fn retention(user: User, Path(name): Path<String>) -> Result<Json<TopicTrashState>, ApiError> {
+pub(super) async fn retention(
+    user: User,
+    Path(name): Path<String>,
+) -> Result<Json<TopicTrashState>, ApiError> {
     let retentions = trash_retentions(&user.session.trash_client, &[name]).await?;
     Ok(Json(match retentions.first().map(|(_, retention)| *retention) {
         Some(TrashRetention::Millis(retention_ms)) => TopicTrashState::Enabled { retention_ms },

@@ -5,7 +5,9 @@ use serde_json::json;
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::describe_trash_response::DescribedEntry;
 use strom_kafka_codec::messages::describe_trash_retention_response::TopicTrashRetention;
-use strom_kafka_codec::messages::{DescribeBalancerResponse, DescribeTrashResponse, DescribeTrashRetentionResponse};
+use strom_kafka_codec::messages::{
+    DescribeBalancerResponse, DescribeTrashResponse, DescribeTrashRetentionResponse,
+};
 
 use super::fake_broker::{FakeBroker, api_versions};
 use super::fake_cluster::{Records, answer, start};

@@ -278,7 +278,10 @@ fn a_key_that_only_controllers_read_is_accepted_for_one_broker_and_reported() {
         let set = [(key, Kind::Set, Some(value))];
         assert_eq!(alter(&mut world, Type::Broker, "1", &set), ErrorCode::None);
         assert_eq!(world.image.ignored_broker_configs()[key], [1]);
-        assert!(!strom_config::DynamicVotes::is_vote(key), "topics would report it");
+        assert!(
+            !strom_config::DynamicVotes::is_vote(key),
+            "topics would report it"
+        );
         alter(&mut world, Type::Broker, "1", &[(key, Kind::Delete, None)]);
         assert!(world.image.ignored_broker_configs().is_empty());
     }

@@ -120,7 +120,11 @@ async fn segments_leave_the_log_after_the_backup_was_deleted() {
     let (node, leader) = (cluster.node(1), cluster.partition(1, 0));
     let deleted = FrozenBackup::deleted(cluster.image().restore_point().unwrap().index);
     for _ in 0..2 {
-        node.broker.context().backup_needs().write().freeze(deleted.clone());
+        node.broker
+            .context()
+            .backup_needs()
+            .write()
+            .freeze(deleted.clone());
     }
     let is_empty = || leader.remote().led(|log| log.segments().is_empty()) == Some(true);
     eventually(|| "the manifest has no segments".into(), is_empty).await;

@@ -28,7 +28,10 @@ async fn a_missing_or_damaged_segment_is_uploaded_again_before_its_local_copy_is
         let name = PartitionFolder::new(CLUSTER, key(0)).name(lost.id.into());
         let mut content = store.get(&name, u64::MAX).await.unwrap().to_vec();
         content[4_096..8_192].fill(0);
-        store.delete(vec![name.clone()], DeletionReason::Requested).await.unwrap();
+        store
+            .delete(vec![name.clone()], DeletionReason::Requested)
+            .await
+            .unwrap();
         match fault {
             "truncated" => store.put(&name, "x".into()).await.unwrap(),
             "zeros" => store.put(&name, content.into()).await.unwrap(),

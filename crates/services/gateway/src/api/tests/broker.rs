@@ -279,7 +279,10 @@ impl BrokerControl for FakeBroker {
         Ok(Response::new(v1::SkipDamageReply { ranges }))
     }
 
-    async fn list_trash(&self, _: Request<v1::ListTrashRequest>) -> Result<Response<v1::ListTrashReply>, Status> {
+    async fn list_trash(
+        &self,
+        _: Request<v1::ListTrashRequest>,
+    ) -> Result<Response<v1::ListTrashReply>, Status> {
         self.called("list_trash")?;
         Ok(Response::new(self.script.lock().trash.clone()))
     }

@@ -91,7 +91,11 @@ pub(super) async fn cluster_wide(round: &mut Round) {
 pub(super) async fn trash(round: &mut Round) {
     round.api(|_| DescribeTrashRequest::default()).await;
     round.api(|_| PurgeTrashRequest::default()).await;
-    round.api(|_| DescribeTrashRetentionRequest { topics: vec![orders()] }).await;
+    round
+        .api(|_| DescribeTrashRetentionRequest {
+            topics: vec![orders()],
+        })
+        .await;
 }
 
 pub(super) async fn changes(round: &mut Round) {

@@ -158,9 +158,13 @@ fn check_of(kind: Kind) -> &'static str {
         | Kind::DisputedSetting
         | Kind::MisplacedKey
         | Kind::NotChecked => "nodes",
-        Kind::FailedDirectory | Kind::FullDisk | Kind::SlowDisk | Kind::NearlyFullDisk | Kind::DamagedLog | Kind::KeptLogs | Kind::SharedFileSystem => {
-            "disks"
-        }
+        Kind::FailedDirectory
+        | Kind::FullDisk
+        | Kind::SlowDisk
+        | Kind::NearlyFullDisk
+        | Kind::DamagedLog
+        | Kind::KeptLogs
+        | Kind::SharedFileSystem => "disks",
         Kind::NoLeader | Kind::ReplicasOutOfSync | Kind::MissingProducerState => "partitions",
         Kind::Balancer => "balance",
         Kind::WaitingForBackup
