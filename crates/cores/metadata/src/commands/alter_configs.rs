@@ -277,6 +277,19 @@ fn check(
     }
 }
 
+fn check_not_restored(changed: &ConfigMap) -> Result<(), CommandError> {
+    match [RESTORE_TOPIC, RESTORE_TRASH]
+        .into_iter()
+        .find(|key| changed.contains_key(*key))
+    {
+        Some(key) => Err(refuse(
+            ErrorCode::InvalidConfig,
+            format!("{key} can only be set when a topic is created."),
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Without the states of the coordinators, no restore could end the open transactions of other topics.
 pub(super) fn check_backed_up(topic: &str, configs: &ConfigMap) -> Result<(), CommandError> {
     if topic == TRANSACTION_STATE_TOPIC && is_true(configs.get(BACKUP_DISABLE)) {
