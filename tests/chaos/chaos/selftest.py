@@ -50,7 +50,6 @@ def run():
     both += [(everything_selftest.check, case) for case in everything_selftest.CASES]
     everything_selftest.check_predecessors()
     everything_selftest.check_shrinking()
-    everything_selftest.check_waiting_for_jobs()
     everything_selftest.check_refusals()
     for run_checker, (anomaly, bad, good) in both:
         verdict = run_checker(bad)

@@ -6,7 +6,6 @@ import pathlib
 from collections.abc import Iterable
 from typing import Any
 
-from chaos.cluster import ScenarioFailed
 from chaos.everything import campaign, outage_checker, schema_checker
 from chaos.everything.backup import predecessors
 from chaos.everything.checks.cost import Usage, Work, check_usage
@@ -29,7 +28,6 @@ from chaos.everything.settings_checker import check_expiry, check_min_in_sync, c
 from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
 from chaos.everything.trash_checker import check_restored, destroyed
 from chaos.everything.workloads.reconfiguration import lacks_spare_replica
-from chaos.everything.workloads.share_group import wait_for_jobs
 from harness import wire
 
 BEFORE, MOMENT, AFTER = 10.0, 20.0, 30.0
@@ -298,21 +296,6 @@ def check_predecessors() -> None:
     """The cluster has given up the restore point at 30."""
     found = predecessors(["10-0-1", "20-10-2", "30-20-3", "40-25-4", "50-40-5"], 40)
     assert found == [20, 10], f"the restore point continues {found}"
-
-
-def check_waiting_for_jobs() -> None:
-    def is_stuck(*counts: int) -> bool:
-        """Each look at the missing jobs takes longer than the deadline, and finds the next count."""
-        left = iter(counts)
-        try:
-            wait_for_jobs(lambda: {(0, n) for n in range(next(left, counts[-1]))}, seconds=-1)
-        except ScenarioFailed:
-            return True
-        return False
-
-    assert not is_stuck(800, 400, 400, 0), "a slow share group counts as stuck"
-    assert is_stuck(800, 400, 400, 1), "a job that never arrives goes unnoticed"
-    assert is_stuck(800, 799, 0), "a trickle of jobs goes unnoticed"
 
 
 def check_refusals() -> None:

@@ -2,7 +2,6 @@
 
 import threading
 import time
-from collections.abc import Callable
 from typing import Any
 
 from confluent_kafka import AcknowledgeType, KafkaException, Producer, ShareConsumer
@@ -18,19 +17,6 @@ from chaos.everything.workloads.producers import flush, send
 NAME, DEAD_LETTERS = "jobs", "dlq.jobs"
 RECORDS_PER_POLL = 10
 BACKLOG_PER_PARTITION = 400
-# Each poll waits for a replicated write. One deadline for a whole backlog would measure the speed of the machine.
-JOBS_PER_DEADLINE = 400
-
-
-def wait_for_jobs(missing: Callable[[], set[tuple[int, int]]], seconds: float = DEADLINE_S) -> None:
-    def has_at_most(count: int) -> bool:
-        if len(places := missing()) > count:
-            raise RuntimeError(f"{len(places)} are missing, such as (partition, offset) {min(places)}")
-        return True
-
-    while left := len(missing()):
-        step = min(left, JOBS_PER_DEADLINE)
-        wait_for(f"the share group gets {step} of {left} jobs", lambda: has_at_most(left - step), seconds, every=0.3)
 
 
 class ShareGroup(Workload):
@@ -130,13 +116,14 @@ class ShareGroup(Workload):
         return [job for jobs in list(self.topic.records.values()) for job in list(jobs) if job.offset is not None]
 
     def wait_for_deliveries(self, jobs: list[Record]) -> None:
-        places = {(job.partition, job.offset) for job in jobs}
-
-        def missing() -> set[tuple[int, int]]:
-            return places - {(each.partition, each.offset) for poll in list(self.polls) for each in poll}
+        def has_all() -> bool:
+            delivered = {(each.partition, each.offset) for poll in list(self.polls) for each in poll}
+            if missing := {(job.partition, job.offset) for job in jobs} - delivered:
+                raise RuntimeError(f"{len(missing)} are missing, such as (partition, offset) {min(missing)}")
+            return True
 
         with self.run.reporting("share.stuck"):
-            wait_for_jobs(missing)
+            wait_for("the share group gets all jobs", has_all, DEADLINE_S, every=0.3)
 
     def check(self) -> None:
         run = self.run
