@@ -15,11 +15,10 @@ pub struct FrozenBackup {
     last_attempt: MetadataOffset,
     ends: BTreeMap<TopicIdPartition, Offset>,
     topics: BTreeSet<TopicId>,
-    is_deleted: bool,
 }
 
 impl FrozenBackup {
-    /// `newest` is `None` if no restore point is readable. `removed` are the removed topics in its metadata.
+    /// `newest` is `None` if a listing shows no restore points. `removed` are the removed topics in its metadata.
     pub fn new(
         last_attempt: MetadataOffset,
         newest: Option<&RestorePoint>,
@@ -31,15 +30,6 @@ impl FrozenBackup {
             last_attempt,
             topics: ends.keys().map(|key| key.topic_id).chain(removed).collect(),
             ends,
-            is_deleted: false,
-        }
-    }
-
-    /// The store has no restore points, not even damaged ones.
-    pub fn deleted(last_attempt: MetadataOffset) -> Self {
-        FrozenBackup {
-            is_deleted: true,
-            ..Self::new(last_attempt, None, BTreeSet::new())
         }
     }
 }
@@ -117,11 +107,6 @@ impl BackupNeeds {
     fn frozen(&self, usage: BackupUse) -> Option<&FrozenBackup> {
         let frozen = self.frozen.as_ref();
         frozen.filter(|frozen| !usage.is_enabled && Some(frozen.last_attempt) == usage.last_attempt)
-    }
-
-    /// Whether the disabled backup was deleted, so that topics that are not tiered need no segments.
-    pub fn is_deleted(&self, usage: BackupUse) -> bool {
-        self.frozen(usage).is_some_and(|frozen| frozen.is_deleted) && self.listed == self.frozen
     }
 
     pub fn segments(&self, partition: TopicIdPartition, usage: BackupUse) -> NeededSegments {
@@ -257,24 +242,5 @@ mod tests {
         assert_eq!(enabled.frozen_attempt(disabled), None);
         assert_eq!(enabled.frozen_attempt(enabled), None);
         assert_eq!(usage(false, None).frozen_attempt(usage(false, None)), None);
-    }
-
-    #[test]
-    fn a_backup_counts_as_deleted_after_two_empty_listings() {
-        let (mut needs, index) = (BackupNeeds::default(), MetadataOffset(9));
-        let mut list = |backup: &FrozenBackup, is_enabled| {
-            needs.freeze(backup.clone());
-            needs.is_deleted(BackupUse {
-                is_enabled,
-                last_attempt: Some(index),
-            })
-        };
-        let empty = FrozenBackup::deleted(index);
-        let damaged = FrozenBackup::new(index, None, BTreeSet::new());
-        assert!(!list(&empty, false));
-        assert!(list(&empty, false));
-        assert!(!list(&empty, true));
-        assert!(!list(&damaged, false));
-        assert!(!list(&damaged, false));
     }
 }

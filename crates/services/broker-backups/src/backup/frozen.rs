@@ -37,7 +37,6 @@ impl Backup {
     async fn freeze(&self, last_attempt: MetadataOffset) -> Result<(), BackupError> {
         let store = self.store()?;
         let listed = store.reader().restore_points().await?;
-        let is_empty = listed.is_empty();
         // This one is found even if the listing lacks it.
         let recorded = (self.inner.images)().restore_point().and_then(|last| last.stored);
         let listed = listed.into_iter().map(|(id, _)| id);
@@ -47,10 +46,7 @@ impl Backup {
             Some(newest) => removed_topics(store, newest).await?,
             None => BTreeSet::new(),
         };
-        let frozen = match is_empty && newest.is_none() {
-            true => FrozenBackup::deleted(last_attempt),
-            false => FrozenBackup::new(last_attempt, newest.as_ref(), removed),
-        };
+        let frozen = FrozenBackup::new(last_attempt, newest.as_ref(), removed);
         self.inner.broker.context().backup_needs().write().freeze(frozen);
         Ok(())
     }

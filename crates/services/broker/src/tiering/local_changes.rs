@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_backup::BackupUse;
 use strom_broker_core::partition::Partition;
 use strom_broker_core::remote_log::{LedRemoteLog, LocalLogPosition, remote_mode};
-use strom_config::{RemoteLogMode, TopicConfig};
+use strom_config::TopicConfig;
 use strom_log::LogError;
 use strom_metadata::SAFE_MODE_LEVEL;
 use strom_remote_log::{Config, ConfirmedCopies, Event, Leadership, RemoteLog, RemoteMode};
@@ -20,8 +20,6 @@ use super::{PartitionChange, RemoteLogs, local_log, trash};
 #[derive(Clone, Copy)]
 struct RemoteSettings {
     backups: BackupUse,
-    /// The segments that were uploaded only for the backup can be deleted.
-    is_backup_deleted: bool,
     has_witness: bool,
     lost_before: WallMs,
 }
@@ -31,12 +29,8 @@ impl RemoteLogs {
     pub(super) fn compare(&self, changed: &[PartitionChange], all: bool, stop: &Shutdown) {
         let partitions = self.inner.broker.partitions();
         let image = (self.inner.images)();
-        let backups = partitions.backup_use(&image);
-        let needs = self.inner.broker.context().backup_needs();
-        let is_backup_deleted = image.safeguards().safe_mode.is_none() && needs.read().is_deleted(backups);
         let settings = RemoteSettings {
-            backups,
-            is_backup_deleted,
+            backups: partitions.backup_use(&image),
             has_witness: image.feature_level() >= SAFE_MODE_LEVEL && !ProcessMutant::NoManifestId.is_active(),
             lost_before: self.lost_before(),
         };
@@ -70,8 +64,7 @@ impl RemoteLogs {
 
     fn compare_partition(&self, partition: &Arc<Partition>, settings: RemoteSettings) {
         let topic = partition.config();
-        let is_unneeded = settings.is_backup_deleted && topic.remote_log == RemoteLogMode::Disabled;
-        let Some(mode) = remote_mode(&topic).or(is_unneeded.then_some(RemoteMode::Disabled)) else {
+        let Some(mode) = remote_mode(&topic) else {
             return self.stop_backup(partition, &topic, settings);
         };
         let Some(leader_epoch) = partition.led_epoch() else {

@@ -1,6 +1,5 @@
 //! Backups: the segments of all topics are uploaded, whether the topics are tiered or not.
 
-use strom_backup::FrozenBackup;
 use strom_config::RemoteLogMode;
 use strom_metadata::BACKUP_LEVEL;
 use strom_object_store::ObjectStore;
@@ -91,7 +90,8 @@ async fn deleted_records_stay_deleted_when_the_topic_becomes_tiered() {
     }
 }
 
-async fn with_disabled_backup() -> (Cluster, ObjectStore) {
+#[tokio::test(flavor = "multi_thread")]
+async fn segments_leave_the_log_if_it_is_compacted_while_backups_are_disabled() {
     let store = ObjectStore::in_memory();
     let cluster = Cluster::start(Settings {
         topic_configs: vec![("segment.bytes", "1048576"), ("file.delete.delay.ms", "0")],
@@ -111,30 +111,7 @@ async fn with_disabled_backup() -> (Cluster, ObjectStore) {
         || !leader.config().backup.has_backups,
     )
     .await;
-    (cluster, store)
-}
 
-#[tokio::test(flavor = "multi_thread")]
-async fn segments_leave_the_log_after_the_backup_was_deleted() {
-    let (cluster, _store) = with_disabled_backup().await;
-    let (node, leader) = (cluster.node(1), cluster.partition(1, 0));
-    let deleted = FrozenBackup::deleted(cluster.image().restore_point().unwrap().index);
-    for _ in 0..2 {
-        node.broker
-            .context()
-            .backup_needs()
-            .write()
-            .freeze(deleted.clone());
-    }
-    let is_empty = || leader.remote().led(|log| log.segments().is_empty()) == Some(true);
-    eventually(|| "the manifest has no segments".into(), is_empty).await;
-    assert_eq!(leader.log().log_start_offset(), 0);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn segments_leave_the_log_if_it_is_compacted_while_backups_are_disabled() {
-    let (cluster, store) = with_disabled_backup().await;
-    let leader = cluster.partition(1, 0);
     cluster.configure(Some("t"), "cleanup.policy", "compact");
     let is_empty = || {
         leader
