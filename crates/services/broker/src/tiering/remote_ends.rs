@@ -80,12 +80,13 @@ impl RemoteLogs {
         while found.is_none()
             && let Some(partition) = self.inner.broker.partitions().get(key)
             && partition.leader().1 == epoch
-            && must_wait(start, partition.offered_producers(), clock.mono().since(began))
+            && clock.mono().since(began) < producers_wait(self.lacks_replicas(key))
+            && are_unusable(start, partition.offered_producers())
         {
             let (topic, number) = (partition.topic(), key.partition);
             let detail = format!("the replica of {topic}-{number} waits for it outside the ISR");
             risks.set(Kind::MissingProducers, &subject, Some(detail));
-            sleep(pause).await;
+            let _ = timeout(pause, self.until_under_min_isr(key)).await;
             pause = PAUSE_MAX.min(pause * 2);
             found = self.search_once(key, start).await;
         }
@@ -118,11 +119,15 @@ impl RemoteLogs {
     async fn until_under_min_isr(&self, key: TopicIdPartition) {
         loop {
             sleep(URGENT_SEARCH_MAX).await;
-            let image = (self.inner.images)();
-            if image.partition(key).is_some_and(|state| is_under_min_isr(state)) {
+            if self.lacks_replicas(key) {
                 return;
             }
         }
+    }
+
+    fn lacks_replicas(&self, key: TopicIdPartition) -> bool {
+        let image = (self.inner.images)();
+        image.partition(key).is_some_and(|state| is_under_min_isr(state))
     }
 
     async fn follower_start(
@@ -229,10 +234,17 @@ impl RemoteLogs {
     }
 }
 
-/// Whether a follower must not restart at `start` yet, because the producers that the leader has `offered` are unusable.
-fn must_wait(start: Option<Offset>, offered: Option<(Offset, Bytes)>, waited: Duration) -> bool {
-    waited < PRODUCERS_WAIT_MAX
-        && offered.is_some_and(|(offset, bytes)| start == Some(offset) && !is_producer_snapshot(&bytes))
+/// How long a follower waits for intact producers. If the partition lacks replicas, writes would wait with it.
+fn producers_wait(lacks_replicas: bool) -> Duration {
+    match lacks_replicas {
+        true => Duration::ZERO,
+        false => PRODUCERS_WAIT_MAX,
+    }
+}
+
+/// Whether the producers that the leader has `offered` for a restart at `start` are unusable.
+fn are_unusable(start: Option<Offset>, offered: Option<(Offset, Bytes)>) -> bool {
+    offered.is_some_and(|(offset, bytes)| start == Some(offset) && !is_producer_snapshot(&bytes))
 }
 
 fn is_under_min_isr(state: &PartitionState) -> bool {
@@ -277,11 +289,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_follower_with_unusable_producers_waits_until_their_retries_have_ended() {
+    fn a_follower_with_unusable_producers_waits_unless_writes_need_it() {
         let unusable = || Some((7, Bytes::from_static(b"unusable")));
-        assert!(must_wait(Some(7), unusable(), Duration::ZERO));
-        assert!(!must_wait(Some(7), unusable(), PRODUCERS_WAIT_MAX));
-        assert!(!must_wait(None, unusable(), Duration::ZERO));
-        assert!(!must_wait(Some(7), None, Duration::ZERO));
+        assert!(are_unusable(Some(7), unusable()));
+        assert!(!are_unusable(None, unusable()));
+        assert!(!are_unusable(Some(7), None));
+        assert_eq!(producers_wait(false), PRODUCERS_WAIT_MAX);
+        assert_eq!(producers_wait(true), Duration::ZERO);
     }
 }
