@@ -95,14 +95,20 @@ pub async fn remote_copies(broker: &Broker, image: &Image, topic: Option<&str>) 
         }
     }
     let usage = broker.partitions().backup_use(image);
-    for id in purged_topics(image, topic) {
-        let is_needed = broker.context().backup_needs().read().include_removed(id, usage);
-        if is_needed {
-            copies.purge_obstacles.insert(KEPT_FOR_BACKUP.to_owned());
-        } else if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
+    let (needed, unneeded): (Vec<TopicId>, Vec<TopicId>) = purged_topics(image, topic)
+        .into_iter()
+        .partition(|id| broker.context().backup_needs().read().include_removed(*id, usage));
+    for id in unneeded {
+        if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
             copies
                 .pending_purges
                 .extend(purges_of(image, id).map(|purge| purge.id));
+        }
+    }
+    for id in needed {
+        if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
+            copies.purge_obstacles.insert(KEPT_FOR_BACKUP.to_owned());
+            break;
         }
     }
     if !copies.pending_purges.is_empty() && broker.context().expiry_clock().holds_all() {

@@ -72,7 +72,7 @@ fn list_copies(
     let mut reply = describe_dirs(broker, remote.pending_purges);
     let is_bucket_unknown = !remote.problems.is_empty();
     reply.problems.extend(remote.problems);
-    reply.problems.extend(unpurged_logs(broker, image, topic));
+    reply.purge_obstacles.extend(unpurged_logs(broker, image, topic));
     reply.purge_obstacles.extend(remote.purge_obstacles);
     let mut partitions: BTreeMap<TopicIdPartition, PartitionTrash> = BTreeMap::new();
     let dirs = broker.dirs().all().iter().enumerate();
@@ -147,26 +147,27 @@ fn describe_dirs(broker: &Broker, remote_purges: Vec<u64>) -> v1::ListTrashReply
     reply
 }
 
-/// At most one problem for each directory.
+/// At most one obstacle for each directory.
 fn unpurged_logs(broker: &Broker, image: &Image, topic: Option<&str>) -> Vec<String> {
     let is_listed = |id: TopicId| {
         let name = topic_name(image, id, &PartitionTrash::default());
         topic.is_none() || topic == name.as_deref()
     };
-    let problems = broker
+    let obstacles = broker
         .dirs()
         .online()
         .filter_map(|dir| match dir.unpurged_logs() {
             Ok(mut logs) => {
                 logs.retain(|(id, _)| is_listed(*id));
                 let (first, count) = (logs.first()?.1.display(), logs.len());
+                let id = broker.id().get();
                 Some(format!(
-                    "a purge has skipped {first} (1 of {count}), which may be the last copy of other records"
+                    "broker {id} keeps {first} (1 of {count}), which may be the last copy of other records"
                 ))
             }
             Err(error) => Some(format!("cannot list {}: {error}", dir.path().display())),
         });
-    problems.collect()
+    obstacles.collect()
 }
 
 fn topic_name(image: &Image, id: TopicId, trash: &PartitionTrash) -> Option<String> {

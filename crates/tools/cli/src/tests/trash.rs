@@ -119,6 +119,26 @@ async fn a_purge_waits_for_the_brokers_and_names_the_remaining_copies() {
 }
 
 #[tokio::test]
+async fn a_purge_that_leaves_records_fails() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::DescribeTrash => call.reply(&DescribeTrashResponse {
+            purge_obstacles: vec!["a shared object".into()],
+            ..listing()
+        }),
+        _ => answer(call),
+    })
+    .await;
+    for (line, text) in [
+        ("trash purge orders --yes", "partly purged"),
+        ("trash purge orders --yes -o json", "is_complete"),
+    ] {
+        let ran = strom(&broker.address, line, "").await;
+        assert_eq!(ran.code, ExitCode::Failed);
+        assert!(ran.out.contains(text) && ran.out.contains("a shared object"));
+    }
+}
+
+#[tokio::test]
 async fn a_deletion_says_how_long_the_records_stay() {
     for (retention_ms, lacks_room, notice) in [
         (86_400_000, false, "for up to 1 d"),

@@ -41,6 +41,8 @@ pub(super) struct PurgeArgs {
 struct PurgeReport {
     /// `None` = all topics.
     topic: Option<String>,
+    /// The running brokers have removed all bytes, except those in restore points.
+    is_complete: bool,
     stopped_brokers: Vec<i32>,
     /// Why some bytes may remain.
     problems: Vec<String>,
@@ -57,8 +59,9 @@ struct RestorePointSpan {
 
 impl View for PurgeReport {
     fn blocks(&self) -> Vec<Block> {
+        let outcome = if self.is_complete { "purged" } else { "partly purged" };
         let mut lines = vec![format!(
-            "{}: purged",
+            "{}: {outcome}",
             self.topic.as_deref().unwrap_or("all topics")
         )];
         lines.extend(
@@ -107,16 +110,27 @@ pub(super) async fn run(args: &PurgeArgs, client: &Client, output: &mut Output) 
     output.confirm(&plan, args.yes)?;
     let offset = purge_trash(client, topic).await?;
     let mut listing = wait(args, offset, client, output).await?;
+    // Each stopped broker is also a problem, but completes the purge by itself.
+    let is_complete =
+        listing.purge_obstacles.is_empty() && listing.problems.len() <= listing.stopped_brokers.len();
     let restore_points = restore_points(topic, client).await.unwrap_or_else(|error| {
         listing.problems.push(error.to_string());
         None
     });
     output.show(&PurgeReport {
         topic: args.topic.clone(),
+        is_complete,
         stopped_brokers: listing.stopped_brokers,
         problems: [listing.problems, listing.purge_obstacles].concat(),
         restore_points,
-    })
+    })?;
+    match is_complete {
+        true => Ok(()),
+        false => Err(Error::failed(
+            "the purge is recorded, but some records may remain",
+            "repeat the command when the listed causes are gone",
+        )),
+    }
 }
 
 /// Waits until all running brokers have removed the bytes.
