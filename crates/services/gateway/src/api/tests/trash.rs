@@ -5,7 +5,7 @@ use strom_metadata::{BACKUP_LEVEL, TRASH_LEVEL};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 
-use super::cluster::{Cluster, topic_id};
+use super::cluster::{Cluster, record, topic_id};
 use super::restored_topics::{outcome, restore};
 
 const LATEST: [(&str, &str); 2] = [
@@ -87,11 +87,19 @@ async fn impossible_restores_from_the_trash_are_explained() {
 #[tokio::test]
 async fn a_purge_needs_a_known_name() {
     let cluster = Cluster::with_topics().await.at_level(TRASH_LEVEL).await;
+    let removed = v1::metadata_record::Record::RemovedTopic(v1::RemovedTopicRecord {
+        topic_id: topic_id_bytes(topic_id(99)),
+        name: "gone".to_owned(),
+        ..Default::default()
+    });
+    let at = cluster.controller.commit(vec![record(removed)]);
+    cluster.wait_for(at).await;
     for (name, code, purges) in [
         (None, 42, 0),
         (Some(""), 42, 0),
         (Some("ordrs"), 42, 0),
         (Some("orders"), 0, 1),
+        (Some("gone"), 0, 2),
     ] {
         let request = PurgeTrashRequest {
             topic: name.map(Into::into),

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use strom_grpc_client::RetrySafety;
 use strom_kafka_codec::Decoder;
 use strom_kafka_codec::messages::{PurgeTrashRequest, PurgeTrashResponse};
+use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_tasks::random_id;
 use strom_types::{ErrorCode, TopicId, TopicIdPartition};
@@ -51,6 +52,17 @@ async fn purge(call: &Call, request: &PurgeTrashRequest) -> Result<u64, ApiError
         .into_iter()
         .map(|(key, start)| ((key.topic_id, key.partition), start));
     let mut purges = survey.inventory.purges(&starts.collect());
+    // A topic that has left the trash may still have objects.
+    for topic in survey.image.removed_topics() {
+        let topic_id = topic_id_bytes(topic.id);
+        if Some(&*topic.name) == name && purges.iter().all(|purge| purge.topic_id != topic_id) {
+            purges.push(v1::TrashPurgeRecord {
+                topic_id,
+                topic: topic.name.to_string(),
+                ..Default::default()
+            });
+        }
+    }
     if request.all_topics {
         purges.insert(0, v1::TrashPurgeRecord::default());
     }
