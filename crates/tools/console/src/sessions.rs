@@ -22,8 +22,8 @@ use crate::schemas::BuiltInRegistry;
 
 /// Users wait for the page, so a cluster that does not respond in this time is reported as unreachable.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A gateway waits 15 seconds for a broker that hangs, and then lists the trash of the other brokers.
-const TRASH_TIMEOUT: Duration = Duration::from_secs(20);
+/// A gateway waits 15 seconds for a broker that hangs, and a restore then waits for its offsets and disks, too.
+const TRASH_TIMEOUT: Duration = Duration::from_secs(40);
 /// How long a cached result stays in memory after the last request for it.
 const CACHE_AGE_MAX: Duration = Duration::from_secs(60);
 const TAILS_MAX: usize = 4;

@@ -162,7 +162,11 @@ pub(super) async fn create(
             .collect(),
         validate_only: !new.execute,
     };
-    let created = create_topic(&user.session.client, &topic).await?;
+    let client = match new.configs.iter().any(|config| config.0 == "strom.restore.trash") {
+        true => &user.session.trash_client,
+        false => &user.session.client,
+    };
+    let created = create_topic(client, &topic).await?;
     let mut configs = created.configs.iter().flatten();
     let source = configs.find(|config| config.name.as_str() == "strom.restore.topic");
     let source = source.and_then(|config| config.value.as_deref());
