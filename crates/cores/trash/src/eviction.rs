@@ -12,8 +12,11 @@ use crate::entry::{EntryId, Reason, TrashEntry};
 pub const ROUTINE_MS: u64 = 3_600_000;
 /// Limits the memory and the inodes that one directory's trash uses.
 pub const ENTRIES_MAX: usize = 100_000;
+/// An entry has a folder and a file with its topic's name, and a segment has indexes.
+const INODES_PER_ENTRY: u64 = 2;
+const INODES_PER_SEGMENT: u64 = 3;
 
-/// The space of a file system, in bytes.
+/// The space of a file system, in bytes or in inodes.
 #[derive(Clone, Copy, Debug)]
 pub struct SpareSpace {
     /// Used and available bytes together, as `df` computes its percentage.
@@ -35,6 +38,14 @@ impl SpareSpace {
         let free = self.available.saturating_add(trash_bytes);
         let allowance = free.saturating_sub(self.reserve.saturating_mul(2)) / 100;
         self.shortage().min(trash_bytes.saturating_sub(allowance))
+    }
+
+    /// Somewhat more than the excess, because each eviction sorts all entries, and a busy disk fills again at once.
+    pub fn excess_with_margin(&self, trash_bytes: u64) -> u64 {
+        match self.excess(trash_bytes) {
+            0 => 0,
+            excess => excess + ((trash_bytes - excess) / 16).min(self.capacity / 100),
+        }
     }
 }
 
@@ -256,6 +267,23 @@ impl TrashContents {
             })
     }
 
+    /// How many entries must go, because there are too many or the file system lacks inodes.
+    pub fn surplus_entries(&self, inodes: Option<SpareSpace>) -> usize {
+        let count = self.entries.len();
+        // Somewhat more, so that not every new entry causes a check.
+        let above_limit = match count > ENTRIES_MAX {
+            true => count - ENTRIES_MAX + ENTRIES_MAX / 100,
+            false => 0,
+        };
+        let Some(inodes) = inodes.filter(|inodes| count > 0 && inodes.shortage() > 0) else {
+            return above_limit;
+        };
+        let segments: u64 = self.all().map(|stored| stored.segments.len() as u64).sum();
+        let used = count as u64 * INODES_PER_ENTRY + segments * INODES_PER_SEGMENT;
+        let surplus = (inodes.excess_with_margin(used) * count as u64).div_ceil(used);
+        usize::try_from(surplus).unwrap_or(count).max(above_limit)
+    }
+
     pub fn pinned_bytes(&self) -> u64 {
         let entries = self.pins.keys().flat_map(|partition| self.of(*partition));
         let steps = entries.flat_map(|stored| stored.evictions(false));
@@ -348,110 +376,4 @@ impl TrashContents {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Entries with the ids from 1 on, by partition, reason, start and end. Ten offsets are a segment of ten bytes.
-    fn contents(entries: &[(i32, Reason, Offset, Offset)]) -> TrashContents {
-        let mut contents = TrashContents::default();
-        for (&(partition, reason, start, end), id) in entries.iter().zip(1..) {
-            contents.insert(TrashEntry::example(id, partition, reason, start..end));
-            contents.get_mut(EntryId(id)).unwrap().segments =
-                (start..end).step_by(10).map(|base| (base, 10)).collect();
-        }
-        contents
-    }
-
-    fn evicted(contents: &TrashContents, change: impl FnOnce(&mut EvictionGoal)) -> Vec<u64> {
-        let mut goal = EvictionGoal::default();
-        change(&mut goal);
-        contents
-            .evictions(&goal)
-            .iter()
-            .map(|step| step.entry.0)
-            .collect()
-    }
-
-    #[test]
-    fn the_trash_uses_spare_space_and_a_small_allowance() {
-        let excess = |available, trash| {
-            SpareSpace {
-                capacity: 100_000,
-                available,
-                reserve: 1_000,
-            }
-            .excess(trash)
-        };
-        assert_eq!([excess(20_000, 50_000), excess(19_000, 50_000)], [0, 1_000]);
-        assert_eq!(
-            [excess(10_000, 80), excess(10_000, 2_000), excess(1_000, 80)],
-            [0, 1_900, 80]
-        );
-    }
-
-    #[test]
-    fn a_cut_is_routine_once_it_and_all_older_cuts_are_replaced() {
-        let mut contents = contents(&[(0, Reason::StartAdvanced, 0, 20), (0, Reason::Compacted, 20, 30)]);
-        let partition = contents.partitions()[0];
-        let paused = |goal: &mut EvictionGoal| (goal.uptime_ms, goal.is_paused) = (Some(u64::MAX), true);
-        contents.set_log_end(partition, 119);
-        assert!(evicted(&contents, paused).is_empty());
-        contents.set_log_end(partition, 120);
-        assert_eq!(evicted(&contents, paused), [1, 1, 2]);
-        assert_eq!(contents.ranked(..)[0].deadline_ms(), ROUTINE_MS);
-        contents.get_mut(EntryId(1)).unwrap().entry.follows_config_change = true;
-        assert!(evicted(&contents, paused).is_empty());
-    }
-
-    #[test]
-    fn routine_entries_go_first_and_pinned_segments_stay() {
-        let mut contents = contents(&[
-            (0, Reason::TopicDeleted, 0, 30),
-            (1, Reason::Stray, 0, 10),
-            (2, Reason::Moved, 0, 10),
-        ]);
-        assert_eq!(evicted(&contents, |goal| goal.bytes = 21), [3, 1, 1]);
-        contents.pin(contents.partitions()[0], 1, 15);
-        assert_eq!(evicted(&contents, |goal| goal.bytes = 99), [3, 1, 2]);
-        assert_eq!(contents.pinned_bytes(), 20);
-    }
-
-    #[test]
-    fn many_cuts_do_not_push_out_a_deleted_topic() {
-        let contents = contents(&[
-            (0, Reason::TopicDeleted, 0, 9),
-            (1, Reason::StartAdvanced, 0, 1),
-            (1, Reason::StartAdvanced, 1, 2),
-        ]);
-        assert_eq!(evicted(&contents, |goal| goal.entries = 1), [2]);
-    }
-
-    #[test]
-    fn a_moved_log_keeps_the_full_retention() {
-        let contents = contents(&[(0, Reason::Moved, 0, 10)]);
-        assert!(evicted(&contents, |goal| goal.uptime_ms = Some(ROUTINE_MS)).is_empty());
-    }
-
-    #[test]
-    fn copied_segments_go_before_other_deletions() {
-        let mut contents = contents(&[(0, Reason::TopicDeleted, 0, 10), (1, Reason::TopicDeleted, 0, 30)]);
-        for from in [0, 15] {
-            contents.pin(contents.partitions()[1], 1, from);
-        }
-        assert_eq!(evicted(&contents, |goal| goal.bytes = 99), [2, 1]);
-    }
-
-    #[test]
-    fn an_early_eviction_leaves_the_rest_of_the_cuts_incomplete() {
-        let contents = contents(&[
-            (0, Reason::StartAdvanced, 0, 20),
-            (0, Reason::StartAdvanced, 20, 30),
-        ]);
-        let steps = contents.evictions(&EvictionGoal {
-            bytes: 99,
-            ..EvictionGoal::default()
-        });
-        let marked = Vec::from_iter(steps.iter().map(|step| contents.left_incomplete_by(step)));
-        assert_eq!(marked, [Some(EntryId(1)), Some(EntryId(2)), None]);
-    }
-}
+mod tests;

@@ -141,6 +141,10 @@ pub trait Storage: Send + Sync + fmt::Debug {
     fn capacity_bytes(&self) -> io::Result<u64> {
         self.total_bytes()
     }
+    /// The number of available inodes, and of all. Both are 0 if there is no limit.
+    fn inodes(&self) -> io::Result<(u64, u64)> {
+        Ok((0, 0))
+    }
     /// Tries to lock a file. `None` if another process holds the lock.
     fn try_lock(&self, path: &Path) -> io::Result<Option<StorageLock>>;
 }

@@ -221,6 +221,10 @@ impl Trash {
 
     /// The bytes that count as free disk space, because no restore needs them.
     pub fn free_bytes(&self) -> u64 {
+        // Only pins share the state. Without them, callers need not wait for an eviction.
+        if Arc::strong_count(&self.state) == 1 {
+            return self.bytes();
+        }
         self.bytes()
             .saturating_sub(self.state.lock().contents.pinned_bytes())
     }

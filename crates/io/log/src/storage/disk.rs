@@ -237,6 +237,11 @@ impl Storage for DiskStorage {
         Ok(stat.f_blocks.saturating_mul(stat.f_frsize))
     }
 
+    fn inodes(&self) -> io::Result<(u64, u64)> {
+        let stat = rustix::fs::fstatvfs(&self.root)?;
+        Ok((stat.f_favail, stat.f_files))
+    }
+
     fn capacity_bytes(&self) -> io::Result<u64> {
         let stat = rustix::fs::fstatvfs(&self.root)?;
         let used = stat.f_blocks.saturating_sub(stat.f_bfree);

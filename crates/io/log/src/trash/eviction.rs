@@ -4,7 +4,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use strom_trash::EntryId;
-use strom_trash::eviction::{ENTRIES_MAX, Eviction, EvictionGoal, ROUTINE_MS, RankedEntry, SpareSpace};
+use strom_trash::eviction::{Eviction, EvictionGoal, ROUTINE_MS, RankedEntry, SpareSpace};
 use strom_types::{Offset, TopicIdPartition};
 
 use super::destruction::{destroy_dir, destroy_file, destroy_segment};
@@ -27,6 +27,15 @@ impl Trash {
             available: self.storage.available_bytes()?,
             reserve,
         })
+    }
+
+    fn surplus_entries(&self) -> usize {
+        let inodes = self.storage.inodes().map(|(available, capacity)| SpareSpace {
+            capacity,
+            available,
+            reserve: 0,
+        });
+        self.state.lock().contents.surplus_entries(inodes.ok())
     }
 
     /// Whether a new file leaves the reserve alone, and could stay once all older entries are evicted.
@@ -92,13 +101,8 @@ impl Trash {
         let goal = EvictionGoal {
             uptime_ms: policy.as_ref().map(|_| now),
             is_paused: policy.is_some_and(|policy| policy.is_paused),
-            bytes: space.map_or(0, |space| space.excess(self.free_bytes())),
-            // Somewhat more, so that not every new entry causes a check.
-            entries: if count > ENTRIES_MAX {
-                count - ENTRIES_MAX + ENTRIES_MAX / 100
-            } else {
-                0
-            },
+            bytes: space.map_or(0, |space| space.excess_with_margin(self.free_bytes())),
+            entries: if count > 0 { self.surplus_entries() } else { 0 },
             ignores_pins: false,
         };
         if is_due || goal.bytes > 0 || goal.entries > 0 {

@@ -134,6 +134,10 @@ impl Storage for RetryingStorage {
         Ok(self.storage.available_bytes()?.saturating_add(trash))
     }
 
+    fn inodes(&self) -> io::Result<(u64, u64)> {
+        self.storage.inodes()
+    }
+
     fn capacity_bytes(&self) -> io::Result<u64> {
         self.storage.capacity_bytes()
     }
