@@ -212,6 +212,8 @@ fn a_transaction_that_is_open_at_the_deletion_decides_the_offset() {
         change(&mut shell, 0, &[(1, 0)]);
         assert_eq!(fetch(&shell, 0), Ok(-1));
         assert!(shell.coordinator.fetch_all_offsets("g", false).is_empty());
+        change(&mut shell, 3, &[(1, 0)]);
+        assert!(shell.coordinator.fetch_all_offsets("g", true).is_empty());
         change(&mut shell, 2, &[(1, 2)]);
         assert_eq!(fetch(&shell, 2), Err(WAIT));
         let marker = EndTransaction {
@@ -225,6 +227,15 @@ fn a_transaction_that_is_open_at_the_deletion_decides_the_offset() {
         shell.append_all();
         assert_eq!(fetch(&shell, 2), Ok(expected));
     }
+}
+
+#[test]
+fn a_purge_deletes_the_offsets_that_have_not_moved_yet() {
+    let mut shell = with_offset();
+    begin_change(&mut shell, 0, &[(1, 0)]);
+    assert!(shell.fail_one(ErrorCode::NotEnoughReplicas));
+    change(&mut shell, 0, &[]);
+    assert_eq!(fetch(&shell, 0), Ok(-1));
 }
 
 #[test]

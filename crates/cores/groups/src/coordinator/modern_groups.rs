@@ -35,6 +35,7 @@ impl Coordinator {
     }
 
     pub(crate) fn on_topics_changed(&mut self, step: &mut Step<'_>, topics: Topics, changed: &[String]) {
+        self.delete_unmoved_offsets(step, &topics);
         self.groups.identify_trashed_offsets(&topics, changed);
         let are_first = self.groups.set_topics(topics);
         let changed: BTreeSet<&str> = changed.iter().map(String::as_str).collect();

@@ -13,7 +13,7 @@ use super::expiry::RECORDS_PER_APPEND;
 use super::groups::Groups;
 use crate::appends::{AppendKind, Waiter};
 use crate::context::Step;
-use crate::event::OffsetCommit;
+use crate::event::{DeletedTopic, OffsetCommit};
 use crate::group::{Group, GroupKind};
 use crate::offsets::Offsets;
 use crate::record::{OffsetCommitValue, OffsetKey, Record};
@@ -45,6 +45,24 @@ impl Coordinator {
         let mut groups = self.groups.describe_trash();
         groups.retain(|group| topics.contains(&group.topic_id));
         groups
+    }
+
+    /// Call it before `topics` replace the known ones. A topic can leave the trash before its offsets have moved there.
+    pub(super) fn delete_unmoved_offsets(&mut self, step: &mut Step<'_>, topics: &Topics) {
+        if self.groups.moving_groups.is_empty() || self.groups.has_lost_topics {
+            return;
+        }
+        let trash = self.groups.topics.trash().iter();
+        let gone: Vec<DeletedTopic> = trash
+            .filter(|(id, _)| !topics.is_known(**id))
+            .map(|(id, topic)| DeletedTopic {
+                id: *id,
+                name: topic.name.to_string(),
+            })
+            .collect();
+        if !gone.is_empty() {
+            self.delete_topic_offsets(step, &gone, false);
+        }
     }
 }
 

@@ -89,7 +89,13 @@ impl Coordinator {
     pub(crate) fn unstable_offsets(&self, group_id: &Arc<str>) -> BTreeSet<OffsetKey> {
         let mut keys = self.groups.appends.transactional_keys(group_id);
         if let Some(group) = self.groups.get(group_id) {
-            keys.extend(group.pending_keys());
+            // An offset of a deleted topic does not concern a new topic with its name, unless that was restored.
+            let topics = &self.groups.topics;
+            keys.extend(group.pending_keys().into_iter().filter(|key| {
+                let pending = group.pending.values();
+                let mut values = pending.filter_map(|offsets| offsets.get(&key.topic, key.partition));
+                values.any(|value| !topics.is_trashed(value.topic_id)) || topics.is_restored(&key.topic)
+            }));
         }
         keys
     }
