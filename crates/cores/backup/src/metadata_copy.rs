@@ -37,6 +37,7 @@ impl MetadataCopy {
                         | Record::PendingDeletion(_)
                         | Record::Manifests(_)
                         | Record::TopicHistory(_)
+                        | Record::NeverBackedUp(_)
                         | Record::Lineage(_)
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)

@@ -66,7 +66,7 @@ pub(crate) use safeguards::DirectoryPositions;
 pub(crate) use security::{acl_record, coded, quota_entity, quota_record, token_record};
 pub(crate) use snapshot::config_record;
 pub(crate) use trash::{ALL_TOPICS, SizedRecords, purged_topic};
-pub(crate) use witnesses::topic_history_record;
+pub(crate) use witnesses::{never_backed_up_record, topic_history_record};
 
 /// The keys and values of one dynamic config resource.
 pub type DynamicConfigs = OrdMap<String, String>;

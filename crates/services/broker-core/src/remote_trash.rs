@@ -25,7 +25,7 @@ const PROBLEMS_MAX: usize = 10;
 const PAUSED: &str =
     "no objects are deleted while deletions are paused, as in safe mode. See `strom cluster doctor`";
 const KEPT_FOR_BACKUP: &str = "uploaded segments stay in the object store until all restore points from before their \
-                               deletion have expired, even with strom.backup.disable";
+                               deletion have expired";
 const MORE_OBSTACLES: &str = "there are more such partitions";
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -97,7 +97,7 @@ pub async fn remote_copies(broker: &Broker, image: &Image, topic: Option<&str>) 
     let usage = broker.partitions().backup_use(image);
     let (needed, unneeded): (Vec<TopicId>, Vec<TopicId>) = purged_topics(image, topic)
         .into_iter()
-        .partition(|id| broker.context().backup_needs().read().include_removed(*id, usage));
+        .partition(|id| !image.is_never_backed_up(*id) && broker.context().backup_needs().read().include_removed(*id, usage));
     for id in unneeded {
         if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
             copies

@@ -103,6 +103,7 @@ impl Moment {
                         | Record::PendingDeletion(_)
                         | Record::Manifests(_)
                         | Record::TopicHistory(_)
+                        | Record::NeverBackedUp(_)
                         | Record::Lineage(_)
                         | Record::DirectoryPositions(_)
                         | Record::ClusterTime(_)

@@ -73,8 +73,6 @@ class MarkedTopic:
         self.is_left_out = NO_BACKUP.items() <= config.items()
         config = {TRASH_RETENTION: str(DAY_MS), "segment.ms": "400"} | config
         self.topic = run.create(Topic(name, partitions, config, replicas, is_shared=False, left_out=[Period()] * self.is_left_out))
-        # Restore points hold all uploaded segments, even those of a topic that is left out.
-        self.is_held_by_backup = "backups" in run.features and (is_tiered(self.topic) or not self.is_left_out)
         self.partitions = range(partitions)
         self.offsets: dict[int, int] = {}
 
@@ -149,7 +147,9 @@ class MarkedTopic:
         def is_erased() -> bool:
             folders = [nodes.dir / "store", *map(nodes.data_dir, nodes.all)]
             left = [str(file) for folder in folders for file in self.marked_files(folder) if skipped.isdisjoint(file.parts)]
-            if not self.is_held_by_backup:
+            # After lost metadata, the cluster cannot know that a tiered topic was always left out.
+            may_be_backed_up = not self.is_left_out or (is_tiered(self.topic) and run.figures.get("safe_modes"))
+            if not may_be_backed_up or "backups" not in run.features:
                 left += [name for name, stored in run.store.objects(BUCKET).items() if self.marker in stored.read()]
             if left:
                 raise RuntimeError(f"{len(left)} are left, such as {left[:3]}")

@@ -322,6 +322,9 @@ fn write(
     for (key, value) in planned.configs {
         builder.push(config_record(&resource, &key, Some(value)))?;
     }
+    if builder.image.feature_level() >= crate::TRASH_LEVEL && builder.image.is_backup_disabled(planned.id) {
+        builder.push(crate::image::never_backed_up_record(planned.id))?;
+    }
     for (partition, state) in (0..).zip(planned.partitions) {
         builder.put_partition(TopicIdPartition::new(planned.id, partition), state)?;
     }

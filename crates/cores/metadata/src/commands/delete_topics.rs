@@ -97,6 +97,7 @@ fn remove(
     final_point: Option<v1::StoredRestorePoint>,
 ) -> Result<(), ImageError> {
     let topic_id = topic_id_bytes(topic.id);
+    let is_never_backed_up = builder.image.is_never_backed_up(topic.id);
     builder.push(Record::RemoveTopic(v1::RemoveTopicRecord { topic_id }))?;
     // Brokers upload the records of all topics while backups are enabled.
     let may_have_objects = topic.may_have_remote_data
@@ -105,6 +106,9 @@ fn remove(
     if may_have_objects {
         let removed = RemovedTopicImage::of(topic, context.wall, final_point);
         builder.push(Record::RemovedTopic(removed.to_record()))?;
+        if is_never_backed_up {
+            builder.push(crate::image::never_backed_up_record(topic.id))?;
+        }
     }
     Ok(())
 }

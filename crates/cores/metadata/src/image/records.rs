@@ -255,6 +255,7 @@ impl Image {
         }
         if let ConfigResource::Topic(id) = resource {
             self.mark_remote_data(id);
+            self.follow_backup_config(id);
         }
         Ok(resource)
     }

@@ -116,6 +116,9 @@ impl Image {
     ) -> Result<(), ImageError> {
         let id = topic_id(&record.topic_id)?;
         let removed = self.removed_topics.remove(&id);
+        if self.topic(id).is_none() {
+            self.safeguards.witnesses.forget(id);
+        }
         removed.map(drop).ok_or(ImageError::UnknownTopic(id))
     }
 

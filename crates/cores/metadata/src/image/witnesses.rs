@@ -1,6 +1,6 @@
 //! What the metadata knows of the objects of tiered and backed-up topics, so that leaders need not believe a listing.
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use strom_proto::convert::{topic_id, topic_id_bytes};
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
@@ -15,6 +15,7 @@ const MANIFESTS_PER_RECORD: usize = 128;
 pub struct Witnesses {
     pub(super) manifests: OrdMap<TopicId, OrdMap<i32, v1::ManifestWitness>>,
     pub(super) histories: OrdMap<TopicId, TopicHistory>,
+    never_backed_up: OrdSet<TopicId>,
 }
 
 impl Witnesses {
@@ -30,6 +31,7 @@ impl Witnesses {
     pub(super) fn forget(&mut self, topic: TopicId) {
         self.manifests.remove(&topic);
         self.histories.remove(&topic);
+        self.never_backed_up.remove(&topic);
     }
 
     pub(super) fn to_records(&self) -> impl Iterator<Item = Record> + use<> {
@@ -49,7 +51,13 @@ impl Witnesses {
         });
         let histories = self.histories.clone().into_iter();
         manifests.chain(histories.map(|(id, history)| topic_history_record(id, history)))
+            .chain(self.never_backed_up.clone().into_iter().map(never_backed_up_record))
     }
+}
+
+pub(crate) fn never_backed_up_record(topic: TopicId) -> Record {
+    let topic_id = topic_id_bytes(topic);
+    Record::NeverBackedUp(v1::NeverBackedUpRecord { topic_id })
 }
 
 pub(crate) fn topic_history_record(topic: TopicId, history: TopicHistory) -> Record {
@@ -87,6 +95,32 @@ impl Image {
         };
         self.safeguards.witnesses.histories.insert(id, history);
         Ok(id)
+    }
+
+    /// Whether it is certain that no restore point has records of this live or removed topic.
+    pub fn is_never_backed_up(&self, topic: TopicId) -> bool {
+        self.safeguards.witnesses.never_backed_up.contains(&topic)
+    }
+
+    pub(crate) fn apply_never_backed_up(&mut self, record: &v1::NeverBackedUpRecord) -> Result<(), ImageError> {
+        let id = topic_id(&record.topic_id)?;
+        self.safeguards.witnesses.never_backed_up.insert(id);
+        Ok(())
+    }
+
+    /// Call this after each change of a config.
+    pub(super) fn follow_backup_config(&mut self, topic: TopicId) {
+        if !self.is_backup_disabled(topic) {
+            self.safeguards.witnesses.never_backed_up.remove(&topic);
+        }
+    }
+
+    pub(crate) fn apply_safe_mode(&mut self, safe_mode: Option<v1::SafeMode>) {
+        self.safeguards.safe_mode = safe_mode;
+        // Lost metadata may have enabled the backup of any topic.
+        if safe_mode.is_some() {
+            self.safeguards.witnesses.never_backed_up.clear();
+        }
     }
 
     fn existing_topic(&self, id: &[u8]) -> Result<TopicId, ImageError> {

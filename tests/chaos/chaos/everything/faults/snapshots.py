@@ -46,6 +46,7 @@ class Snapshots(Fault):
 
     def expect_safe_mode(self, running: list[Node] | None = None) -> None:
         nodes, controllers = self.run.nodes, running or self.run.nodes.controllers
+        self.run.figures["safe_modes"] += 1
         with self.run.reporting("safety.no-safe-mode"):
             wait_for("safe mode begins", lambda: any(nodes.metric(node, SAFE_MODE) for node in controllers), DEADLINE_S / 3)
 

@@ -108,6 +108,24 @@ fn apply(world: &mut World, record: Record) {
 }
 
 #[test]
+fn only_a_topic_that_was_always_left_out_is_in_no_restore_point() {
+    const KEY: &str = "strom.backup.disable";
+    for (meanwhile, expected) in [("true", true), ("false", false)] {
+        let mut world = cluster(TRASH_LEVEL);
+        let id = world.create("t", &[&[1, 2]], &[("remote.storage.enable", "true"), (KEY, "true")]);
+        for value in [meanwhile, "true"] {
+            let record = crate::image::config_record(&ConfigResource::Topic(id), KEY, Some(value.to_owned()));
+            apply(&mut world, record);
+        }
+        delete(&mut world, id);
+        assert_eq!(restored(&world.image).is_never_backed_up(id), expected);
+        let safe_mode = Some(v1::SafeMode::default());
+        apply(&mut world, Record::SafeMode(v1::SafeModeRecord { safe_mode }));
+        assert!(!world.image.is_never_backed_up(id));
+    }
+}
+
+#[test]
 fn a_deleted_topic_and_its_objects_stay_for_a_day_of_held_time() {
     let mut world = cluster(TRASH_LEVEL);
     let id = deleted(&mut world, &[("remote.storage.enable", "true")]);
