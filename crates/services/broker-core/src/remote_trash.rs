@@ -73,8 +73,11 @@ pub fn purges_of(image: &Image, topic: TopicId) -> impl Iterator<Item = &v1::Tra
 /// Leaders report existing topics from memory. All former replicas read the manifests of deleted topics.
 pub async fn remote_copies(broker: &Broker, image: &Image, topic: Option<&str>) -> RemoteCopies {
     let (deadline, now) = (Instant::now() + TIME_MAX, broker.context().expiry_clock().now());
+    // A cancelled request would leave files that the cache has already forgotten.
+    let (cache, purges) = (broker.remote_reads().clone(), Box::new(image.clone()));
+    let purging = tokio::spawn(async move { cache.apply_purges(&purges).await });
     let mut copies = RemoteCopies {
-        pending_purges: broker.remote_reads().apply_purges(image).await,
+        pending_purges: strom_tasks::join(purging).await,
         ..RemoteCopies::default()
     };
     broker.partitions().for_each(|partition| {
