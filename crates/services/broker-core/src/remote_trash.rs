@@ -25,7 +25,7 @@ const PROBLEMS_MAX: usize = 10;
 const PAUSED: &str =
     "no objects are deleted while deletions are paused, as in safe mode. See `strom cluster doctor`";
 const KEPT_FOR_BACKUP: &str = "uploaded segments stay in the object store until all restore points from before their \
-                               deletion have expired, even with strom.backup.disable";
+                               deletion have expired";
 const MORE_OBSTACLES: &str = "there are more such partitions";
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,8 +73,11 @@ pub fn purges_of(image: &Image, topic: TopicId) -> impl Iterator<Item = &v1::Tra
 /// Leaders report existing topics from memory. All former replicas read the manifests of deleted topics.
 pub async fn remote_copies(broker: &Broker, image: &Image, topic: Option<&str>) -> RemoteCopies {
     let (deadline, now) = (Instant::now() + TIME_MAX, broker.context().expiry_clock().now());
+    // A cancelled request would leave files that the cache has already forgotten.
+    let (cache, purges) = (broker.remote_reads().clone(), Box::new(image.clone()));
+    let purging = tokio::spawn(async move { cache.apply_purges(&purges).await });
     let mut copies = RemoteCopies {
-        pending_purges: broker.remote_reads().apply_purges(image).await,
+        pending_purges: strom_tasks::join(purging).await,
         ..RemoteCopies::default()
     };
     broker.partitions().for_each(|partition| {
@@ -95,14 +98,20 @@ pub async fn remote_copies(broker: &Broker, image: &Image, topic: Option<&str>) 
         }
     }
     let usage = broker.partitions().backup_use(image);
-    for id in purged_topics(image, topic) {
-        let is_needed = broker.context().backup_needs().read().include_removed(id, usage);
-        if is_needed {
-            copies.purge_obstacles.insert(KEPT_FOR_BACKUP.to_owned());
-        } else if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
+    let (needed, unneeded): (Vec<TopicId>, Vec<TopicId>) = purged_topics(image, topic)
+        .into_iter()
+        .partition(|id| !image.is_never_backed_up(*id) && broker.context().backup_needs().read().include_removed(*id, usage));
+    for id in unneeded {
+        if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
             copies
                 .pending_purges
                 .extend(purges_of(image, id).map(|purge| purge.id));
+        }
+    }
+    for id in needed {
+        if timeout_at(deadline, has_no_objects(broker, id)).await != Ok(true) {
+            copies.purge_obstacles.insert(KEPT_FOR_BACKUP.to_owned());
+            break;
         }
     }
     if !copies.pending_purges.is_empty() && broker.context().expiry_clock().holds_all() {
