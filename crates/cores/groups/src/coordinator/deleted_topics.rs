@@ -20,13 +20,19 @@ impl Coordinator {
     }
 
     /// `is_recent` = offsets without a topic id belong to these topics, and not to later ones with their names.
-    pub(super) fn delete_topic_offsets(&mut self, step: &mut Step<'_>, topics: &[DeletedTopic], is_recent: bool) {
+    pub(super) fn delete_topic_offsets(
+        &mut self,
+        step: &mut Step<'_>,
+        topics: &[DeletedTopic],
+        is_recent: bool,
+    ) {
         let names: BTreeSet<&str> = topics.iter().map(|deleted| deleted.name.as_str()).collect();
         let ids: BTreeSet<TopicId> = topics.iter().map(|deleted| deleted.id).collect();
         self.groups.delete_share_states(step, &ids);
         let is_named = |topic: &str| names.contains(topic);
-        let is_deleted =
-            |value: &OffsetCommitValue| (is_recent && value.topic_id.is_zero()) || ids.contains(&value.topic_id);
+        let is_deleted = |value: &OffsetCommitValue| {
+            (is_recent && value.topic_id.is_zero()) || ids.contains(&value.topic_id)
+        };
         // For each key, whether all its known offsets belong to deleted topics. Only then is a tombstone right, since
         // it also removes the offset from open transactions.
         let mut keys: BTreeMap<OffsetKey, bool> = BTreeMap::new();

@@ -50,8 +50,14 @@ impl Witnesses {
                 .collect::<Vec<_>>()
         });
         let histories = self.histories.clone().into_iter();
-        manifests.chain(histories.map(|(id, history)| topic_history_record(id, history)))
-            .chain(self.never_backed_up.clone().into_iter().map(never_backed_up_record))
+        manifests
+            .chain(histories.map(|(id, history)| topic_history_record(id, history)))
+            .chain(
+                self.never_backed_up
+                    .clone()
+                    .into_iter()
+                    .map(never_backed_up_record),
+            )
     }
 }
 
@@ -102,7 +108,10 @@ impl Image {
         self.safeguards.witnesses.never_backed_up.contains(&topic)
     }
 
-    pub(crate) fn apply_never_backed_up(&mut self, record: &v1::NeverBackedUpRecord) -> Result<(), ImageError> {
+    pub(crate) fn apply_never_backed_up(
+        &mut self,
+        record: &v1::NeverBackedUpRecord,
+    ) -> Result<(), ImageError> {
         let id = topic_id(&record.topic_id)?;
         self.safeguards.witnesses.never_backed_up.insert(id);
         Ok(())

@@ -81,7 +81,8 @@ fn many_cuts_do_not_push_out_a_deleted_topic() {
 fn a_lack_of_inodes_evicts_entries_with_a_margin() {
     let contents = contents(&[(0, Reason::Stray, 0, 10); 100]);
     // Some file systems report no inodes.
-    for (capacity, available, surplus) in [(0, 0, 0), (10_000, 2_000, 0), (10_000, 1_995, 7), (10_000, 0, 99)] {
+    for (capacity, available, surplus) in [(0, 0, 0), (10_000, 2_000, 0), (10_000, 1_995, 7), (10_000, 0, 99)]
+    {
         let inodes = SpareSpace {
             capacity,
             available,

@@ -27,7 +27,7 @@ impl Trash {
         self.measure();
         let state = self.state.lock();
         let entry = state.contents.get(id).and_then(|stored| stored.readable());
-        let entry = entry.filter(|entry| !state.pending_scopes().iter().any(|purge| purge.removes(entry)));
+        let entry = entry.filter(|entry| !state.pending_scopes().removes(entry));
         entry.ok_or_else(|| LogError::Malformed {
             path: self.path.clone(),
             what: format!("entry {} has left the trash", id.0),

@@ -99,7 +99,7 @@ impl TrashSurvey {
         for (id, reply) in &self.replies {
             match reply {
                 Ok(reply) => {
-                    problems.extend(reply.problems.iter().map(|text| format!("broker {id}: {text}")))
+                    problems.extend(reply.problems.iter().map(|text| format!("broker {id}: {text}")));
                 }
                 Err(error) => problems.push(format!("broker {id} has not answered: {error}")),
             }

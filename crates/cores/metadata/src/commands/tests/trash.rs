@@ -112,7 +112,11 @@ fn only_a_topic_that_was_always_left_out_is_in_no_restore_point() {
     const KEY: &str = "strom.backup.disable";
     for (meanwhile, expected) in [("true", true), ("false", false)] {
         let mut world = cluster(TRASH_LEVEL);
-        let id = world.create("t", &[&[1, 2]], &[("remote.storage.enable", "true"), (KEY, "true")]);
+        let id = world.create(
+            "t",
+            &[&[1, 2]],
+            &[("remote.storage.enable", "true"), (KEY, "true")],
+        );
         for value in [meanwhile, "true"] {
             let record = crate::image::config_record(&ConfigResource::Topic(id), KEY, Some(value.to_owned()));
             apply(&mut world, record);

@@ -59,7 +59,11 @@ struct RestorePointSpan {
 
 impl View for PurgeReport {
     fn blocks(&self) -> Vec<Block> {
-        let outcome = if self.is_complete { "purged" } else { "partly purged" };
+        let outcome = if self.is_complete {
+            "purged"
+        } else {
+            "partly purged"
+        };
         let mut lines = vec![format!(
             "{}: {outcome}",
             self.topic.as_deref().unwrap_or("all topics")
