@@ -88,6 +88,8 @@ struct TrashState {
     purges: BTreeMap<u64, PurgeProgress>,
     /// The unopened and damaged logs that deferred purges wait for.
     awaited_logs: BTreeSet<TopicIdPartition>,
+    /// The logs that the last attempt of a purge could not rewrite for lack of disk space.
+    logs_without_room: Vec<TopicIdPartition>,
     next_id: u64,
     next_pin: u64,
     /// Entries whose folders have not been listed yet.

@@ -1,5 +1,7 @@
 //! Deleted records pass through the trash, which survives crashes, gives up its space, and can be purged.
 
+mod faults;
+
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;

@@ -1,6 +1,9 @@
 //! Rewrites a log's first segment without the records below the log start, for a purge.
 
+use std::io::ErrorKind;
+
 use strom_records::BatchHeader;
+use strom_trash::purges::may_copy;
 use strom_types::Offset;
 
 use super::batches::SegmentBatches;
@@ -68,7 +71,7 @@ fn rewrite(
 ) -> Result<Option<Segment>, CompactionError> {
     let mut batches = SegmentBatches::new(pass, source)?;
     let mut writer = SegmentWriter::new(pass, Segment::new(source.base), Some(batches.file().clone()));
-    let mut has_changed = false;
+    let (mut has_changed, mut has_room, mut unread) = (false, false, source.size);
     while let Some(batch) = batches.next()? {
         match without_records_below(&batch, floor)
             .map_err(|error| pass.io_error("rewrite", source.base, error))?
@@ -79,6 +82,15 @@ fn rewrite(
             }
             None if !has_changed && batch.header.base_offset >= floor => return Ok(None),
             None => writer.keep(&batch.header, &batch.bytes)?,
+        }
+        unread = unread.saturating_sub(batch.bytes.len() as u64);
+        // A copy that fails halfway would fill the disk and evict the trash, at every attempt.
+        if has_changed && !has_room && batch.header.next_offset() >= floor {
+            let dir = &pass.log.files.dir;
+            has_room = may_copy(unread, dir.storage.available_bytes().unwrap_or(0), dir.disk_reserve());
+            if !has_room {
+                return Err(pass.io_error("rewrite", source.base, ErrorKind::StorageFull.into()));
+            }
         }
     }
     let mut aborted = pass.log.aborted_transactions(source.base, source.end)?;

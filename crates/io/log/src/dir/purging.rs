@@ -130,15 +130,20 @@ impl PurgeAttempt<'_> {
 
     /// Returns the ids of the purges that need another attempt.
     fn erase_from_logs(&self, mut ids: Vec<TopicIdPartition>, scopes: &PurgeScopes) -> HashSet<u64> {
+        let mut without_room = Vec::new();
         // The log of a deleted topic is about to be removed, or set aside.
         ids.retain(|id| {
             self.shared.is_closing()
                 || scopes.is_final_for(id.topic_id)
                 || !self.erase_from_log(*id).unwrap_or_else(|error| {
                     tracing::warn!(partition = %id, %error, "cannot erase purged records; it will be retried");
+                    if matches!(&error, CompactionError::Log(cause) if cause.is_disk_full()) {
+                        without_room.push(*id);
+                    }
                     false
                 })
         });
+        self.shared.trash.set_logs_without_room(without_room);
         ids.iter()
             .flat_map(|id| scopes.covering(id.topic_id))
             .map(|scope| scope.id)

@@ -137,6 +137,15 @@ impl Trash {
         self.state.lock().awaited_logs.iter().copied().collect()
     }
 
+    /// The logs whose purge waits for disk space.
+    pub fn logs_without_room(&self) -> Vec<TopicIdPartition> {
+        self.state.lock().logs_without_room.clone()
+    }
+
+    pub(crate) fn set_logs_without_room(&self, logs: Vec<TopicIdPartition>) {
+        self.state.lock().logs_without_room = logs;
+    }
+
     pub(crate) fn resume_purges(&self) {
         let mut state = self.state.lock();
         state.awaited_logs.clear();

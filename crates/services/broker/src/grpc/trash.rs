@@ -147,7 +147,7 @@ fn describe_dirs(broker: &Broker, remote_purges: Vec<u64>) -> v1::ListTrashReply
     reply
 }
 
-/// At most one obstacle for each directory.
+/// At most two obstacles for each directory.
 fn unpurged_logs(broker: &Broker, image: &Image, topic: Option<&str>) -> Vec<String> {
     let is_listed = |id: TopicId| {
         let name = topic_name(image, id, &PartitionTrash::default());
@@ -167,7 +167,16 @@ fn unpurged_logs(broker: &Broker, image: &Image, topic: Option<&str>) -> Vec<Str
             }
             Err(error) => Some(format!("cannot list {}: {error}", dir.path().display())),
         });
-    obstacles.collect()
+    let full = broker.dirs().online().filter_map(|dir| {
+        let mut logs = dir.trash().logs_without_room().into_iter();
+        let log = logs.find(|log| is_listed(log.topic_id))?;
+        Some(format!(
+            "broker {} needs more free space in {} to rewrite the first segment of {log}",
+            broker.id().get(),
+            dir.path().display()
+        ))
+    });
+    obstacles.chain(full).collect()
 }
 
 fn topic_name(image: &Image, id: TopicId, trash: &PartitionTrash) -> Option<String> {
