@@ -207,7 +207,8 @@ impl PartitionTrash {
         let mut deleted = entries.filter(|(held, end)| held.entry.offsets.start.max(start) < *end);
         let (first, end) = deleted.next()?;
         let lacks_originals = |entry: &TrashEntry| {
-            reason == Reason::Compacted && entry.original_start.max(start) < entry.offsets.start
+            reason == Reason::Compacted
+                && (entry.bytes == 0 || entry.original_start.max(start) < entry.offsets.start)
         };
         let mut copy = v1::TrashCopy {
             deleted_end_offset: end,

@@ -54,15 +54,17 @@ impl SpareSpace {
 pub struct StoredEntry {
     pub entry: TrashEntry,
     pub segments: BTreeMap<Offset, u64>,
+    /// The entry has had a segment. If it has none now, they are lost, and a restore must not pass over it.
+    pub was_filled: bool,
 }
 
 impl StoredEntry {
-    /// The entry with the offsets and bytes that are left. `None` if it lacks the files that it needs.
+    /// The entry with the offsets and bytes that are left. `None` if it has not received its files.
     pub fn readable(&self) -> Option<TrashEntry> {
         let mut entry = self.entry.clone();
         match self.segments.keys().next() {
             Some(base) => entry.offsets.start = entry.original_start.max(*base).min(entry.offsets.end),
-            None if entry.reason == Reason::StartAdvanced || entry.offsets.is_empty() => {}
+            None if self.was_filled || entry.reason == Reason::StartAdvanced || entry.offsets.is_empty() => {}
             None => return None,
         }
         entry.bytes = self.segments.values().sum();
@@ -180,6 +182,7 @@ impl TrashContents {
             StoredEntry {
                 entry,
                 segments: BTreeMap::new(),
+                was_filled: false,
             },
         );
     }

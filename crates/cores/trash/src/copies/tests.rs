@@ -116,6 +116,13 @@ fn a_restore_prefers_originals_and_follows_records_into_the_trash() {
 }
 
 #[test]
+fn originals_without_files_are_a_gap() {
+    let mut trash = trash(&[(Reason::Compacted, 10..20)], Some(0..30));
+    trash.entries[0].entry.bytes = 0;
+    assert_eq!(extents(&trash), [(0, 20, 30, true)]);
+}
+
+#[test]
 fn records_that_have_left_only_the_disk_are_not_deleted() {
     let mut trash = trash(&[(Reason::StartAdvanced, 0..20)], Some(20..30));
     trash.tiered_start = Some(0);

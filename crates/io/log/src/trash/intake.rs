@@ -11,7 +11,7 @@ use strom_trash::{EntryId, Reason, TrashEntry};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs, validate_topic_name};
 
 use super::destruction::{destroy_file, destroy_segment};
-use super::names::{EVICTION_MARK, PARTIAL_FILE, TOPIC_SUFFIX};
+use super::names::{EVICTION_MARK, FILLED_MARK, PARTIAL_FILE, TOPIC_SUFFIX};
 use super::{Disposal, INDEX_BITS, Trash, TrashState, list_if_exists, unix_ms};
 use crate::error::is_out_of_handles;
 use crate::partition_dirs::{TRASH_SUFFIX, read_topic_in};
@@ -159,9 +159,14 @@ impl Trash {
         let Some(to) = stored.map(|stored| SegmentFile::Log.path(&self.folder(&stored.entry), base)) else {
             return Ok(false);
         };
+        // The log still has these offsets, so nothing else would show the loss of the originals.
+        let needs_mark = stored.is_some_and(|stored| stored.entry.reason == Reason::Compacted);
         drop(state);
         // If the entry is evicted meanwhile, this fails, or the file is removed with the folder.
         self.storage.rename(path, &to)?;
+        if needs_mark {
+            let _ = self.storage.open(&to.with_file_name(FILLED_MARK), true);
+        }
         let mut state = self.state.lock();
         self.record_segment(&mut state, id, base, size);
         state.cached.push(to);
@@ -262,6 +267,10 @@ impl Trash {
                 topic = validate_topic_name(name).is_ok().then(|| Arc::<str>::from(name));
             } else if file.name == EVICTION_MARK {
                 self.record_eviction(id);
+            } else if file.name == FILLED_MARK {
+                if let Some(stored) = self.state.lock().contents.get_mut(id) {
+                    stored.was_filled = true;
+                }
             } else if file.name == PARTIAL_FILE || file.name.ends_with(TRASH_SUFFIX) {
                 destroy_file(&*self.storage, &path)?;
             }

@@ -13,6 +13,8 @@ pub(super) const TOPIC_SUFFIX: &str = ".topic";
 pub(super) const PARTIAL_FILE: &str = "partial";
 /// An empty file in an entry, for `TrashEntry::follows_eviction`.
 pub(super) const EVICTION_MARK: &str = "follows-eviction";
+/// An empty file in an entry, for `StoredEntry::was_filled`.
+pub(super) const FILLED_MARK: &str = "filled";
 
 fn with_crc(text: &str) -> String {
     format!("{text}.{:08x}", crc32c::crc32c(text.as_bytes()))

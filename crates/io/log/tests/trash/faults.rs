@@ -20,3 +20,18 @@ fn a_purge_waits_for_the_room_to_rewrite_a_segment() {
     complete_purges(&dir);
     assert!(dir.trash().logs_without_room().is_empty() && !grep(&disk, &root(), 0));
 }
+
+#[test]
+fn lost_originals_stay_listed_and_cannot_be_read() {
+    let (disk, dir, log) = filled();
+    dir.housekeep().unwrap();
+    assert!(compact(&log));
+    let trash = root().join("trash.deleted");
+    for folder in disk.list(&trash).unwrap() {
+        let _ = disk.remove_file(&trash.join(&folder.name).join(format!("{:020}.log", 6)));
+    }
+    let (dir, _) = on(&disk.after_kill(), with_wal());
+    let (entry, _) = dir.trash().entries().remove(1);
+    read(&dir, &entry).unwrap_err();
+    assert_eq!((entry.offsets, entry.bytes), (6..12, 0));
+}
