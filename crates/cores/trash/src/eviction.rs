@@ -287,6 +287,20 @@ impl TrashContents {
         usize::try_from(surplus).unwrap_or(count).max(above_limit)
     }
 
+    /// The most bytes that a restore of these offsets copies before it can release a segment. The size of a part of a
+    /// segment is estimated from its offsets.
+    pub fn restore_step_bytes(&self, partition: TopicIdPartition, offsets: &Range<Offset>) -> u64 {
+        let steps = self
+            .of(partition)
+            .flat_map(|stored| stored.segments.keys().zip(stored.evictions(false)));
+        let sizes = steps.filter_map(|(base, step)| {
+            let copied = u128::try_from(step.end.min(offsets.end) - offsets.start.max(*base)).ok()?;
+            let all = u128::try_from(step.end - base).ok()?;
+            u64::try_from((u128::from(step.bytes) * copied).checked_div(all)?).ok()
+        });
+        sizes.max().unwrap_or(0)
+    }
+
     pub fn pinned_bytes(&self) -> u64 {
         let entries = self.pins.keys().flat_map(|partition| self.of(*partition));
         let steps = entries.flat_map(|stored| stored.evictions(false));

@@ -14,7 +14,7 @@ pub(crate) mod reading;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::io;
-use std::ops::RangeBounds;
+use std::ops::{Range, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -247,6 +247,12 @@ impl Trash {
             .iter()
             .map(|purge| purge.scope.id)
             .collect()
+    }
+
+    /// See [`TrashContents::restore_step_bytes`]. May read from the disk.
+    pub fn restore_step_bytes(&self, partition: TopicIdPartition, offsets: &Range<Offset>) -> u64 {
+        self.measure();
+        self.state.lock().contents.restore_step_bytes(partition, offsets)
     }
 
     /// Keeps the partition's records from this offset on, unless they are purged or a write would fail.

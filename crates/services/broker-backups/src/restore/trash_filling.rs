@@ -78,6 +78,9 @@ impl<'a> TrashFilling<'a> {
         let extent = log.extent();
         let epoch = (extent.end > extent.start.max(source.start_offset)).then(|| log.latest_epoch());
         let mut at = TrashCursor::new(extent.end.max(source.start_offset), epoch);
+        if extent.end == extent.start {
+            self.wait_for_segment_room(at.offset..source.end_offset).await?;
+        }
         let (mut reading, mut polls, mut lacks_originals) = (self.begin_read(at), 0, false);
         while let Some(task) = reading {
             let read = join(task).await;
@@ -114,6 +117,17 @@ impl<'a> TrashFilling<'a> {
             at = read.next;
         }
         Ok(())
+    }
+
+    /// A copy that stops inside a segment holds the space of both. Other writes would then evict the segment.
+    async fn wait_for_segment_room(&self, offsets: Range<Offset>) -> Result<(), RestoreError> {
+        let (broker, key) = (self.restores.broker.clone(), self.reader.disks.key);
+        let measure = move || {
+            let dirs = broker.dirs().all().iter();
+            dirs.map(|dir| dir.trash().restore_step_bytes(key, &offsets)).max()
+        };
+        let bytes = join(spawn_blocking(measure)).await.unwrap_or(0);
+        wait_for_room(self.restores, &self.filling.log, bytes, || {}).await
     }
 
     /// `None` at the end.

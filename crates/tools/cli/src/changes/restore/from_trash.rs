@@ -20,7 +20,8 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(15);
 const NO_COORDINATOR: &str = "A group coordinator is not available. Its groups get their offsets back if it returns while the trash has the topic.";
 const LIST_HINT: &str = "`strom trash list` shows what can be restored";
 const STALLED: &str = "the brokers keep trying, and their logs name the cause; each partition needs the broker that has its \
-                       records, so start all brokers; if records are damaged, repeat `strom trash restore` with \
+                       records, so start all brokers; its disk needs room for a segment; \
+                       if records are damaged, repeat `strom trash restore` with \
                        --allow-missing; keep the new topic, because the trash may have evicted what was copied";
 
 #[derive(Serialize)]
