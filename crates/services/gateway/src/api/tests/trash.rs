@@ -85,6 +85,12 @@ async fn impossible_restores_from_the_trash_are_explained() {
 }
 
 #[tokio::test]
+async fn an_existing_name_is_reported_before_missing_records() {
+    let cluster = cluster(|copy| copy.has_gaps = true).await;
+    assert_eq!(outcome(&cluster.send(7, &restore("orders", &LATEST)).await).0, 36);
+}
+
+#[tokio::test]
 async fn a_purge_needs_a_known_name() {
     let cluster = Cluster::with_topics().await.at_level(TRASH_LEVEL).await;
     let removed = v1::metadata_record::Record::RemovedTopic(v1::RemovedTopicRecord {
