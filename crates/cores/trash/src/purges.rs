@@ -115,7 +115,10 @@ impl Purges {
 /// Whether a purge may copy this many bytes of live records. It leaves twice the reserve, so that no append fails. A small
 /// copy is always allowed, because a full disk must be able to erase its records.
 pub fn may_copy(bytes: u64, available: u64, reserve: u64) -> bool {
-    bytes <= available.saturating_sub(reserve.saturating_mul(2)).max(reserve / 4)
+    bytes
+        <= available
+            .saturating_sub(reserve.saturating_mul(2))
+            .max(reserve / 4)
 }
 
 #[cfg(test)]

@@ -126,6 +126,7 @@ fn a_restore_needs_room_for_its_part_of_the_largest_segment() {
     let mut contents = contents(&[(0, Reason::TopicDeleted, 0, 30)]);
     contents.get_mut(EntryId(1)).unwrap().segments.insert(10, 500);
     let partition = contents.partitions()[0];
-    let needed = [0..30, 18..30, 20..30, 40..50].map(|offsets| contents.restore_step_bytes(partition, &offsets));
+    let needed =
+        [0..30, 18..30, 20..30, 40..50].map(|offsets| contents.restore_step_bytes(partition, &offsets));
     assert_eq!(needed, [500, 100, 10, 0]);
 }

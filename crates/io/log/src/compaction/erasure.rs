@@ -87,7 +87,11 @@ fn rewrite(
         // A copy that fails halfway would fill the disk and evict the trash, at every attempt.
         if has_changed && !has_room && batch.header.next_offset() >= floor {
             let dir = &pass.log.files.dir;
-            has_room = may_copy(unread, dir.storage.available_bytes().unwrap_or(0), dir.disk_reserve());
+            has_room = may_copy(
+                unread,
+                dir.storage.available_bytes().unwrap_or(0),
+                dir.disk_reserve(),
+            );
             if !has_room {
                 return Err(pass.io_error("rewrite", source.base, ErrorKind::StorageFull.into()));
             }

@@ -124,7 +124,8 @@ impl<'a> TrashFilling<'a> {
         let (broker, key) = (self.restores.broker.clone(), self.reader.disks.key);
         let measure = move || {
             let dirs = broker.dirs().all().iter();
-            dirs.map(|dir| dir.trash().restore_step_bytes(key, &offsets)).max()
+            dirs.map(|dir| dir.trash().restore_step_bytes(key, &offsets))
+                .max()
         };
         let bytes = join(spawn_blocking(measure)).await.unwrap_or(0);
         wait_for_room(self.restores, &self.filling.log, bytes, || {}).await

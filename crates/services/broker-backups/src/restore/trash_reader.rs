@@ -225,7 +225,9 @@ fn check_batches(records: &Bytes, offsets: Range<Offset>) -> CheckedBatches {
 /// Lets the first batch begin at the log start. Its deleted records would otherwise outlive a purge, and enter the new
 /// topic's trash. `None` if it has none, or cannot be decoded.
 fn starting_at(read: &StoredRecords, start: Offset) -> Option<StoredRecords> {
-    let deleted = i32::try_from(start - read.base_offset).ok().filter(|count| *count > 0)?;
+    let deleted = i32::try_from(start - read.base_offset)
+        .ok()
+        .filter(|count| *count > 0)?;
     let first = BatchIter::new(read.records.clone()).next()?.ok()?;
     let up_to_start = BatchHeader {
         last_offset_delta: deleted,
@@ -249,7 +251,9 @@ fn starting_at(read: &StoredRecords, start: Offset) -> Option<StoredRecords> {
         false => builder.build(),
     };
     Some(StoredRecords {
-        records: [batch.ok()?, read.records.slice(first.bytes.len()..)].concat().into(),
+        records: [batch.ok()?, read.records.slice(first.bytes.len()..)]
+            .concat()
+            .into(),
         base_offset: start,
         next_offset: read.next_offset,
     })

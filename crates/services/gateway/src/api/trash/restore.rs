@@ -40,7 +40,9 @@ pub(in crate::api) async fn find(
     let running = running_source(&image, name, entry, &topic.name);
     let Some((source, existing)) = running.zip(image.topic_by_name(&topic.name)) else {
         // A finished restore may have evicted its entry. Its repetition must not report these records as missing.
-        let is_running = running_restores(&image, name).into_iter().any(|(copy, _)| *copy.name == *topic.name);
+        let is_running = running_restores(&image, name)
+            .into_iter()
+            .any(|(copy, _)| *copy.name == *topic.name);
         if !is_running && image.topic_by_name(&topic.name).is_some() {
             let message = format!("Topic '{}' already exists.", topic.name);
             return Err(ApiError::refused(ErrorCode::TopicAlreadyExists, message));
