@@ -136,8 +136,9 @@ impl DiskCache {
                 break;
             }
         }
-        // The disk is emptied at the end of its pause.
-        self.0.state.lock().is_disk_usable
+        // During a pause, the index does not know which files are left.
+        let is_indexed = self.0.state.lock().is_disk_usable;
+        is_indexed || self.0.folder.remove_all().await.is_ok()
     }
 
     /// Bytes on the disk.

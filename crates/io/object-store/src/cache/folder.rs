@@ -80,6 +80,11 @@ impl CacheFolder {
         self.run(move || folder.delete(&[number])).await
     }
 
+    pub(super) async fn remove_all(&self) -> io::Result<()> {
+        let folder = self.clone();
+        self.run(move || folder.empty()).await
+    }
+
     #[expect(clippy::disallowed_methods, reason = "removes cached copies")]
     fn delete(&self, numbers: &[FileNumber]) -> io::Result<()> {
         for number in numbers {

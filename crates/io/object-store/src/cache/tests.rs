@@ -183,3 +183,14 @@ async fn a_lost_file_is_fetched_again() {
     assert_eq!(cache.metrics().fetches(), 6);
     assert_eq!(cache.bytes(), 10 * MIB);
 }
+
+#[tokio::test]
+async fn a_purge_does_not_wait_for_a_full_disk() {
+    let directory = TempDir::new().unwrap();
+    let cache = open(&store(&[]).await, &directory, 100 * MIB);
+    let piece = directory.path().join("cache/piece-0");
+    fs::write(&piece, "purged").unwrap();
+    cache.0.pause_disk(&io::ErrorKind::StorageFull.into());
+    assert!(cache.purge(&["a".to_owned()]).await);
+    assert!(!piece.exists());
+}
