@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use strom_locks::Mutex;
-use strom_remote_log::{SegmentFooter, SegmentId};
+use strom_remote_log::SegmentFooter;
 
 /// The footer of a segment of 1 GiB takes about 400 KiB.
 const BYTES_MAX: usize = 32 << 20;
 
 /// Drops the footers first that were not used for the longest time.
+/// The keys are the names of objects, because a restored segment has the id of its original but another footer.
 #[derive(Default)]
 pub(super) struct FooterCache {
     footers: Mutex<Footers>,
@@ -17,9 +18,9 @@ pub(super) struct FooterCache {
 
 #[derive(Default)]
 struct Footers {
-    by_segment: HashMap<SegmentId, CachedFooter>,
+    by_segment: HashMap<Arc<str>, CachedFooter>,
     /// The segments in the order of their last use.
-    by_use: BTreeMap<u64, SegmentId>,
+    by_use: BTreeMap<u64, Arc<str>>,
     bytes: usize,
     uses: u64,
 }
@@ -31,7 +32,7 @@ struct CachedFooter {
 }
 
 impl FooterCache {
-    pub(super) fn get(&self, segment: SegmentId) -> Option<Arc<SegmentFooter>> {
+    pub(super) fn get(&self, segment: &Arc<str>) -> Option<Arc<SegmentFooter>> {
         let mut footers = self.footers.lock();
         let cached = footers.remove(segment)?;
         let footer = cached.footer.clone();
@@ -39,7 +40,7 @@ impl FooterCache {
         Some(footer)
     }
 
-    pub(super) fn insert(&self, segment: SegmentId, mut footer: SegmentFooter) -> Arc<SegmentFooter> {
+    pub(super) fn insert(&self, segment: &Arc<str>, mut footer: SegmentFooter) -> Arc<SegmentFooter> {
         // Only a new replica needs the producers. They would keep the footer's whole buffer in memory.
         footer.producers = None;
         let footer = Arc::new(footer);
@@ -54,25 +55,25 @@ impl FooterCache {
         while footers.bytes > BYTES_MAX
             && let Some((_, oldest)) = footers.by_use.first_key_value()
         {
-            let oldest = *oldest;
-            footers.remove(oldest);
+            let oldest = oldest.clone();
+            footers.remove(&oldest);
         }
         footer
     }
 }
 
 impl Footers {
-    fn insert(&mut self, segment: SegmentId, cached: CachedFooter) {
+    fn insert(&mut self, segment: &Arc<str>, cached: CachedFooter) {
         self.uses += 1;
-        self.by_use.insert(self.uses, segment);
+        self.by_use.insert(self.uses, segment.clone());
         self.bytes += cached.bytes;
         let last_use = self.uses;
         self.by_segment
-            .insert(segment, CachedFooter { last_use, ..cached });
+            .insert(segment.clone(), CachedFooter { last_use, ..cached });
     }
 
-    fn remove(&mut self, segment: SegmentId) -> Option<CachedFooter> {
-        let cached = self.by_segment.remove(&segment)?;
+    fn remove(&mut self, segment: &Arc<str>) -> Option<CachedFooter> {
+        let cached = self.by_segment.remove(segment)?;
         self.by_use.remove(&cached.last_use);
         self.bytes -= cached.bytes;
         Some(cached)
@@ -82,18 +83,12 @@ impl Footers {
 #[cfg(test)]
 mod tests {
     use strom_remote_log::IndexEntry;
-    use strom_types::LeaderEpoch;
-    use uuid::Uuid;
 
     use super::*;
 
     #[test]
     fn the_footers_in_use_remain() {
-        let segment = |base_offset| SegmentId {
-            base_offset,
-            leader_epoch: LeaderEpoch(1),
-            uuid: Uuid::from_u128(7),
-        };
+        let segment = |number: u32| Arc::<str>::from(number.to_string());
         let entry = IndexEntry {
             base_offset: 0,
             position: 0,
@@ -105,11 +100,11 @@ mod tests {
                 index: vec![entry; 50_000],
                 ..SegmentFooter::default()
             };
-            cache.insert(segment(n), footer);
-            assert!(cache.get(segment(0)).is_some(), "after {n}");
+            cache.insert(&segment(n), footer);
+            assert!(cache.get(&segment(0)).is_some(), "after {n}");
         }
-        assert!(cache.get(segment(99)).is_some());
-        assert!(cache.get(segment(1)).is_none());
+        assert!(cache.get(&segment(99)).is_some());
+        assert!(cache.get(&segment(1)).is_none());
         let footers = cache.footers.lock();
         assert!(footers.bytes <= BYTES_MAX);
         let bytes: usize = footers.by_segment.values().map(|cached| cached.bytes).sum();

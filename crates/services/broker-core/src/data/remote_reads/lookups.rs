@@ -7,6 +7,7 @@ use strom_remote_log::RemoteSegment;
 use strom_types::{ErrorCode, Offset};
 use tokio::time::timeout;
 
+use super::segment_reader::object_of;
 use super::{RemoteReads, StreamReader, find};
 use crate::partition::{OffsetLookup, Partition};
 
@@ -46,7 +47,8 @@ impl RemoteReads {
     pub fn timestamp_at(&self, partition: &Partition, offset: Offset) -> Option<i64> {
         let shared = self.shared.as_ref()?;
         let segment = find(partition, offset).ok()??;
-        let footer = shared.footers.get(segment.id);
+        let object = object_of(&shared.folder(partition), &segment);
+        let footer = shared.footers.get(&object.name);
         let indexed = footer.map(|footer| footer.timestamp_at(offset));
         Some(indexed.filter(|at| *at >= 0).unwrap_or(segment.newest_ms))
     }

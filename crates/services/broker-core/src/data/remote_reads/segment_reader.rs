@@ -75,9 +75,9 @@ impl<'a> SegmentReader<'a> {
         segment: RemoteSegment,
     ) -> Result<Self, SegmentError> {
         let object = object_of(folder, &segment);
-        let footer = match footers.get(segment.id) {
+        let footer = match footers.get(&object.name) {
             Some(footer) => footer,
-            None => footers.insert(segment.id, fetch_footer(cache, &object, &segment).await?),
+            None => footers.insert(&object.name, fetch_footer(cache, &object, &segment).await?),
         };
         Ok(SegmentReader {
             cache,

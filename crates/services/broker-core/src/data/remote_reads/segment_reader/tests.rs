@@ -215,3 +215,13 @@ async fn damage_is_an_error_but_earlier_records_can_be_read() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_copy_with_the_same_id_does_not_get_the_footer_of_its_original() {
+    let stored = StoredSegment::new(&[batch(FIRST_OFFSET, 10, 1_000)]).await;
+    let cache = stored.cache.reader();
+    stored.reader(&cache).await;
+    let empty = PartitionFolder::new("cluster", TopicIdPartition::new(TopicId::from_bytes([8; 16]), 0));
+    let copy = SegmentReader::open(&cache, &stored.footers, &empty, stored.segment);
+    assert!(copy.await.is_err());
+}
