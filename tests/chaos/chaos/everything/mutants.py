@@ -31,7 +31,7 @@ TRIALS = {
     "cluster-settings": Trial({"wrong-settings"}, {"safety.lost", "safety.below-min-isr"}, (19, 22, 25)),
     "cluster-time": Trial({"retention", "clocks"}, {"safety.lost"}, (1, 2, 5)),
     "store-id": Trial({"tiering", "wrong-settings"}, {"safety.wrong-store"}, (26, 28, 41)),
-    "manifest-id": Trial({"tiering", "old-bucket", "wrong-listings", "damaged-manifests"}, {"safety.lost"}),
+    "manifest-id": Trial({"tiering", "wrong-listings"}, {"safety.lost", "safety.hidden-records"}, (11, 1, 2)),
 }
 
 

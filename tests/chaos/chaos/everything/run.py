@@ -74,6 +74,8 @@ class Run:
         self.old_buckets: list[Period] = []
         # The brokers whose disks were lost, old or full, and when. Nothing replicates their trash again.
         self.trash_losses: list[tuple[int, Period]] = []
+        # The brokers whose disks have too little room for the trash.
+        self.tight_disks: set[int] = set()
         # Closed after all processes have ended.
         self.cleanups = contextlib.ExitStack()
         # A fault holds it while an object in the bucket is damaged.

@@ -23,8 +23,10 @@ from harness import wire
 
 T = TypeVar("T")
 NO_BACKUP = {"strom.backup.disable": "true"}
-# After this time, the operator gives up a restore whose source may have lost its trash.
+# After this time, the operator stops waiting for a restore whose source may have lost its trash.
 STALLED_S = 10
+EVICTED_BYTES = "strom_trash_evicted_bytes_total"
+EVICTION_LOG_LINE = b"removed records from the trash early"
 
 
 def persist(run: Run, what: str, condition: Callable[[], T], seconds: float = DEADLINE_S) -> T:
@@ -75,6 +77,8 @@ class MarkedTopic:
         self.topic = run.create(Topic(name, partitions, config, replicas, is_shared=False, left_out=[Period()] * self.is_left_out))
         self.partitions = range(partitions)
         self.offsets: dict[int, int] = {}
+        # The topic's id and a partition, as in the names of folders.
+        self.log_names: set[str] = set()
 
     def add(self, partition: int, transaction: Transaction | None = None) -> Record:
         key = b"key-%d" % (len(self.topic.records[partition]) % 2)
@@ -102,6 +106,9 @@ class MarkedTopic:
                     run.retry(f"write to {self.name}", lambda: producer.write(record))
                 if commits is not None:
                     producer.end(transaction, commits)
+        for node in (node for node in run.nodes.all if node[0] == "broker"):
+            folders = segment_files.log_folders(run.nodes.data_dir(node))
+            self.log_names |= {folder.name for key, folder in folders.items() if key[0] == self.name}
         self.offsets = {partition: partition + 2 for partition in self.partitions}
         for partition, offset in self.offsets.items():
             run.retry("commit an offset", lambda: run.client.commit(self.name, self.name, partition, offset))
@@ -124,7 +131,10 @@ class MarkedTopic:
         """Searches either the trash or the logs. A copy in the write-ahead log cannot be restored."""
 
         def counts(file: pathlib.Path) -> bool:
-            return is_trash if segment_files.TRASH in file.parts else not is_trash and file.with_name("partition.metadata").exists()
+            if segment_files.TRASH in file.parts:
+                # The entries of a deleted copy have the same values.
+                return is_trash and any(log in file.parent.name for log in self.log_names)
+            return not is_trash and file.with_name("partition.metadata").exists()
 
         nodes, found = self.run.nodes, {}
         for node in (node for node in nodes.all if node[0] == "broker"):
@@ -171,7 +181,8 @@ def delete_and_purge(run: Run, name: str) -> None:
         delete_topic(run, run.nodes, name)
         try:
             purge(run, name)
-        except CommandFailed:
+        except CommandFailed as failure:
+            run.log(f"the operator's purge of {name} has failed: {failure}")
             # An earlier attempt may have left nothing to purge.
             if (listing := list_trash(run, name))["entries"] or listing["problems"] or listing["purging_brokers"]:
                 raise
@@ -189,18 +200,27 @@ class TrashRestore:
         self.before = persist(self.run, f"read {marked.name}", lambda: marked.read(marked.name))
         self.deleted_at = self.began = marked.topic.exists.end = time.time()
         self.holders = marked.holders(is_trash=False)
+        self.earlier_evictions = self.evictions()
+        self.without_room: set[int] = set()
         self.topic_id: str | None = None
+        self.options: list[str] = []
         # Whether the operator has been informed that records are missing.
         self.is_incomplete = False
         # The metadata has lost the topic, with its committed offsets.
         self.is_forgotten = False
 
+    def evictions(self) -> dict[int, int]:
+        """Only a broker with a tight disk has a reason to evict. Unlike its metrics, its log survives a restart."""
+        files = {n: self.run.nodes.log_file(("broker", n)) for n in self.run.tight_disks}
+        return {n: file.read_bytes().count(EVICTION_LOG_LINE) if file.exists() else 0 for n, file in files.items()}
+
     def emptied_brokers(self, since: float) -> set[int]:
         run = self.run
         # Truncated records are copied without a sync.
-        if "nearly-full" in run.features or (self.reason == "truncated" and run.figures["power_failures"]):
+        if self.reason == "truncated" and run.figures["power_failures"]:
             return {n for role, n in run.nodes.all if role == "broker"}
-        return {broker for broker, period in list(run.trash_losses) if period.end >= since}
+        evicted = {n for n, count in self.evictions().items() if count > self.earlier_evictions[n]}
+        return evicted | self.without_room | {broker for broker, period in list(run.trash_losses) if period.end >= since}
 
     def destroyed_partitions(self) -> set[int]:
         marked = self.marked
@@ -229,21 +249,25 @@ class TrashRestore:
     def advance(self) -> dict[int, Log] | None:
         """Takes the operator's next step. A command that has failed may still have taken effect."""
         run, nothing = self.run, {n: Log(0, 0, []) for n in self.marked.partitions}
-        leaders = [placement.leader for key, placement in run.client.placements().items() if key[0] == self.name]
+        leaders = {key[1]: placement.leader for key, placement in run.client.placements().items() if key[0] == self.name}
         if not leaders:
             return None if self.begin() else nothing
         if self.topic_id is None:
             raise RuntimeError(f"{self.name} exists before its restore")
-        if min(leaders) >= 0:
+        if not (waiting := {n for n, leader in leaders.items() if leader < 0}):
             logs = self.marked.read(self.name)
             if any(log.end < run.client.offset(self.name, n) for n, log in logs.items()):
                 raise RuntimeError("a transaction is open")
             return logs
         if time.time() > self.began + STALLED_S and not run.has_faults() and self.emptied_brokers(self.began):
-            delete_topic(run, run.nodes, self.name)
-            if self.destroyed_partitions() == set(self.marked.partitions):
+            if waiting <= self.destroyed_partitions():
+                run.log(f"the restore of {self.name} has stalled, and the operator allows missing records")
                 self.is_incomplete = True
-                return nothing
+                self.request()
+            else:
+                # A running restore never changes its source.
+                run.log(f"the restore of {self.name} has stalled, and the operator begins again, because another copy exists")
+                delete_topic(run, run.nodes, self.name)
         raise RuntimeError(f"{self.name} has the leaders {leaders}")
 
     def begin(self) -> bool:
@@ -260,11 +284,14 @@ class TrashRestore:
             if self.is_incomplete and self.destroyed_partitions() == set(marked.partitions):
                 return False
             raise RuntimeError(f"no entry has the reason {self.reason}: {listing}")
-        # The number of partitions of a forgotten topic is unknown.
-        options = ["--allow-missing"] if self.is_incomplete or self.is_forgotten else []
-        options += ["--entry", entry["id"]] if len(listing["entries"]) > 1 else []
+        options = ["--entry", entry["id"]] if len(listing["entries"]) > 1 else []
         options += ["--to", self.name] if self.name != marked.name else []
         options += [word for key, value in NO_BACKUP.items() for word in ("-c", f"{key}={value}") if marked.is_left_out]
-        self.topic_id, self.began = entry["topic_id"], time.time()
-        execute(run, "trash", "restore", marked.name, *options, "--no-wait", "-b", run.nodes.bootstrap)
+        self.topic_id, self.options, self.began = entry["topic_id"], options, time.time()
+        self.request()
         return True
+
+    def request(self) -> None:
+        # The number of partitions of a forgotten topic is unknown.
+        options = self.options + ["--allow-missing"] * (self.is_incomplete or self.is_forgotten)
+        execute(self.run, "trash", "restore", self.marked.name, *options, "--no-wait", "-b", self.run.nodes.bootstrap)

@@ -1,9 +1,12 @@
 """Safety and progress of the live cluster: its logs, transactions and committed offsets."""
 
+import contextlib
 import time
 
 from chaos.cluster import wait_for
 from chaos.everything.backup import wait_until_stable
+from chaos.everything.client import FAILURES
+from chaos.everything.faults.damage import keeps_all_records
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs, check_offset
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import Check
@@ -50,6 +53,23 @@ class LiveCluster(Check):
         ]
         run.final_logs = {(each.topic.name, each.partition): each.log for each in logs}
         return list(check_logs(run.ledger, logs, time.time()))
+
+
+class LogStarts(Check):
+    """Consumers skip the records before a wrong start, even if the leader finds them again after the fault."""
+
+    name, needs = "log-starts", ("tiering",)
+
+    def start(self) -> None:
+        self.run.spawn(self.name, self.watch, self.run.stopping)
+
+    def watch(self) -> None:
+        run = self.run
+        while not run.stopping.wait(0.2):
+            topic, n = self.rng.choice([place for place in run.ledger.shared_partitions() if not place[0].is_mirrored])
+            with contextlib.suppress(*FAILURES):
+                if (start := run.client.offset(topic.name, n, -2)) > 0 and keeps_all_records(topic):
+                    run.violation("safety.hidden-records", f"{topic.name}-{n} starts at {start}, although nothing was deleted")
 
 
 class CommittedOffsets(Check):

@@ -1,11 +1,16 @@
 """One node whose file differs from those of the others."""
 
+import contextlib
+import itertools
 import signal
 import time
 
+from chaos.everything.client import FAILURES
 from chaos.everything.faults.processes import leave_alone
+from chaos.everything.ledger import Topic
 from chaos.everything.nodes import BROKERS
 from chaos.everything.run import TYPO, Fault
+from chaos.everything.workloads.topics import TIERED
 from harness.nodes import Node
 
 URL = "strom.object.store.url"
@@ -18,6 +23,7 @@ class WrongSettings(Fault):
 
     def configure(self) -> None:
         self.wrong: dict[Node, dict[str, object]] = {}
+        self.numbers = itertools.count()
         self.run.nodes.own_settings.append(lambda node: self.wrong.get(node, {}))
 
     def inject(self) -> None:
@@ -32,7 +38,10 @@ class WrongSettings(Fault):
         keys = self.rng.sample([key for key in values if key in nodes.settings], self.rng.randint(1, 2))
         self.wrong[node] = {key: self.rng.choice(values[key]) for key in keys}
         run.log(f"{node[0]}-{node[1]} restarts with {self.wrong[node]}")
-        self.restart(node)
+        if URL in keys and node in BROKERS and "tiering" in run.features:
+            self.restart_before_first_upload(node)
+        else:
+            self.restart(node)
         for other in nodes.controllers if node[0] == "controller" else []:
             if other != node:
                 self.restart(other)
@@ -42,6 +51,18 @@ class WrongSettings(Fault):
         del self.wrong[node]
         nodes.restart(node)
         nodes.wait_until_ready(*nodes.all)
+
+    def restart_before_first_upload(self, node: Node) -> None:
+        """Older partitions wait for their manifests. For a new one, only the store's id shows that the store is wrong."""
+        run = self.run
+        topic = run.create(Topic(f"first-upload-{next(self.numbers)}", len(BROKERS), TIERED | {"segment.ms": "400"}, is_shared=False))
+        self.restart(node)
+        for _ in range(2):
+            for partition in range(topic.partitions):
+                with contextlib.suppress(*FAILURES):
+                    run.client.elect_preferred_leader(topic.name, partition)
+                run.write(topic, partition, b"key", 100)
+            time.sleep(0.5)
 
     def restart(self, node: Node) -> None:
         """A node with a wrong file need not become ready."""

@@ -11,7 +11,7 @@ from chaos.everything.client import TOPIC
 from chaos.everything.ledger import Period
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import TRASH_RETENTION, Run, Workload
-from chaos.everything.trash import NO_BACKUP, MarkedTopic, TrashRestore, delete_and_purge, persist, purge
+from chaos.everything.trash import EVICTED_BYTES, NO_BACKUP, MarkedTopic, TrashRestore, delete_and_purge, persist, purge
 from chaos.everything.workloads.topics import TIERED
 
 MISTAKES_PER_RUN = 3
@@ -177,6 +177,9 @@ class ElectUncleanly(Mistake):
         nodes.wait_until_ready(*nodes.all)
         wait_for("the former leader has truncated its log", lambda: len(run.client.placements()[key].in_sync) == 2, DEADLINE_S)
         run.wait_in_sync()
+        # Without room, the truncated records never enter the trash. Only this metric shows that.
+        if complete[1] in run.tight_disks and nodes.metric(complete, EVICTED_BYTES):
+            self.restore.without_room.add(complete[1])
         period.end = time.time()
 
     def make(self) -> TrashRestore:

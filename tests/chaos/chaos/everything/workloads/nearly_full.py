@@ -1,4 +1,4 @@
-"""Each broker has its own disk, with room for its logs but hardly any for the trash."""
+"""Each broker has its own disk, with room for its logs. At most one also has enough for the trash."""
 
 import contextlib
 import os
@@ -9,7 +9,7 @@ from chaos.everything.client import BROKER, expect_success, produce_body
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import TRASH_RETENTION, Workload
 from chaos.everything.segment_files import TRASH, log_folders
-from chaos.everything.trash import NO_BACKUP
+from chaos.everything.trash import EVICTED_BYTES, NO_BACKUP
 from chaos.everything.workloads.balancer import SPARE
 from harness import wire
 from harness.small_disks import SmallDisk
@@ -20,6 +20,8 @@ RESERVE = "strom.disk.reserve.bytes"
 RESERVE_BYTES = 16 * MIB
 REFUSAL_LOG_LINE = b"disk is full up to its reserve"
 BULK = "bulk"
+# More than a run deletes, and more than a log grows between two changes of its disk's size.
+AMPLE_BYTES = 256 * MIB
 
 
 def live_bytes(disk: SmallDisk) -> int:
@@ -41,17 +43,21 @@ class NearlyFull(Workload):
         run, self.disks = self.run, {}
         # Restored clusters keep the default, and a crash loop overrides it.
         run.nodes.own_settings.insert(0, lambda node: {RESERVE: RESERVE_BYTES} if node in self.disks else {})
-        self.trash_bytes = self.rng.choice([0, 64 * KIB, 256 * KIB, MIB])
-        run.log(f"the disks have about {self.trash_bytes // KIB} KiB for the trash")
-        for node in [*BROKERS, *[SPARE] * ("balancer" in run.features)]:
-            self.disks[node] = SmallDisk(run.nodes.data_dir(node) / "broker", 2 * RESERVE_BYTES)
+        brokers = [*BROKERS, *[SPARE] * ("balancer" in run.features)]
+        self.trash_bytes = dict.fromkeys(brokers, self.rng.choice([0, 64 * KIB, 256 * KIB]))
+        if self.rng.random() < 0.5:
+            self.trash_bytes[self.rng.choice(BROKERS)] = AMPLE_BYTES
+        run.tight_disks = {n for (_, n), size in self.trash_bytes.items() if size < AMPLE_BYTES}
+        run.log(f"the disks have about {[size // KIB for size in self.trash_bytes.values()]} KiB for the trash")
+        for node in brokers:
+            self.disks[node] = SmallDisk(run.nodes.data_dir(node) / "broker", 2 * RESERVE_BYTES + self.trash_bytes[node])
             run.cleanups.callback(self.disks[node].unmount)
         run.spawn(self.name, self.grow_with_logs, run.stopping)
 
     def grow_with_logs(self) -> None:
         while not self.run.stopping.wait(0.5):
-            for disk in self.disks.values():
-                if (size := live_bytes(disk) + 2 * RESERVE_BYTES + self.trash_bytes) > disk.size:
+            for node, disk in self.disks.items():
+                if (size := live_bytes(disk) + 2 * RESERVE_BYTES + self.trash_bytes[node]) > disk.size:
                     disk.resize(size)
 
     def check(self) -> None:
@@ -76,9 +82,12 @@ class NearlyFull(Workload):
         def copies() -> int:
             return sum((BULK, 0) in log_folders(run.nodes.data_dir(node)) for node in self.disks)
 
+        evicted = {node: run.nodes.metric(node, EVICTED_BYTES) for node in self.disks}
         for number in range(3):
             # Brokers that have this topic also have the new reserve.
             run.retry(f"create {BULK}", lambda: client.create_topic(BULK, 1, len(self.disks), config))
+            # A log gets its folder with its first record.
+            run.retry(f"write to {BULK}", lambda: client.produce(BULK, 0, -1, b"key", b"first"))
             wait_for(f"all brokers have {BULK}", lambda: copies() == len(self.disks), DEADLINE_S)
             for disk in self.disks.values() if number == 0 else []:
                 disk.resize(max(live_bytes(disk) + 16 * MIB, disk.used_bytes() + 8 * MIB))
@@ -86,3 +95,4 @@ class NearlyFull(Workload):
                 run.retry(f"write to {BULK}", lambda: expect_success(wire.decode_produce(client.request(wire.PRODUCE, 7, body))[0][2]))
             delete_topic(run, run.nodes, BULK)
             wait_for(f"no broker has {BULK}", lambda: copies() == 0, DEADLINE_S)
+        wait_for("all brokers have evicted", lambda: all(run.nodes.metric(node, EVICTED_BYTES) > evicted[node] for node in evicted), DEADLINE_S)
