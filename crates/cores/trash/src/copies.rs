@@ -78,6 +78,15 @@ pub struct LocatedRange {
     pub end: Offset,
 }
 
+/// Why a restore of uncompacted records has found offsets without records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MissingOriginals {
+    /// They precede the listed originals, as in every topic that has been compacted for long. The restore reports them.
+    Unlisted,
+    /// The restore continues only if the user allows missing records.
+    Lost,
+}
+
 /// Whether a restore continues after the deleted records.
 pub fn continues_in_log(reason: Reason) -> bool {
     matches!(reason, Reason::StartAdvanced | Reason::Compacted)
@@ -137,9 +146,23 @@ impl PartitionTrash {
             .map(|(_, start)| *start)
     }
 
-    /// Whether uncompacted records have left the trash since the source was chosen. Their offsets can still be read.
-    pub fn has_lost_originals(&self, reason: Reason, source: &v1::TrashSource) -> bool {
-        reason == Reason::Compacted && source.entry_id != 0 && self.source_entry(source).is_none()
+    /// Checks a read that has found this number of `records` at the offsets. An entry can vanish without a trace, and the
+    /// compacted log has its offsets, too. So only the number of records shows that they are the originals.
+    pub fn missing_originals(
+        &self,
+        reason: Reason,
+        source: &v1::TrashSource,
+        offsets: Range<Offset>,
+        records: i64,
+    ) -> Option<MissingOriginals> {
+        if reason != Reason::Compacted || records >= offsets.end - offsets.start {
+            return None;
+        }
+        let first = self.source_entry(source);
+        match source.entry_id == 0 || first.is_some_and(|held| offsets.end <= held.entry.original_start) {
+            true => Some(MissingOriginals::Unlisted),
+            false => Some(MissingOriginals::Lost),
+        }
     }
 
     fn source_entry(&self, source: &v1::TrashSource) -> Option<&DirectoryEntry> {

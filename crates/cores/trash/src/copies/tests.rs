@@ -73,7 +73,8 @@ fn strays_and_unchanged_logs_can_be_sources() {
         stray.locate(Reason::TopicDeleted, &source, 0).location,
         RecordLocation::Missing
     );
-    assert!(!stray.has_lost_originals(Reason::Compacted, &v1::TrashSource::default()));
+    let missing = stray.missing_originals(Reason::Compacted, &v1::TrashSource::default(), 0..10, 9);
+    assert_eq!(missing, Some(MissingOriginals::Unlisted));
 }
 
 #[test]
@@ -105,14 +106,26 @@ fn a_restore_prefers_originals_and_follows_records_into_the_trash() {
     trash.live = None;
     trash.entries.push(held(2, Reason::Moved, 0..30));
     assert_eq!(locate(&trash), [(entry(2), 10), (entry(1), 20), (entry(2), 30)]);
-    assert!(!trash.has_lost_originals(Reason::Compacted, &source));
-    trash.entries.remove(0);
-    assert!(trash.has_lost_originals(Reason::Compacted, &source));
-    let unchanged = v1::TrashSource {
-        entry_id: 0,
-        ..source
+}
+
+#[test]
+fn every_offset_without_a_record_is_a_missing_original() {
+    use MissingOriginals::{Lost, Unlisted};
+
+    let mut trash = trash(&[(Reason::Compacted, 10..20)], Some(0..30));
+    let source = copies(&trash)[0].source.unwrap();
+    let check = |trash: &PartitionTrash, reason, records| {
+        [0..10, 20..30].map(|offsets| trash.missing_originals(reason, &source, offsets, records))
     };
-    assert!(!trash.has_lost_originals(Reason::Compacted, &unchanged));
+    assert_eq!(check(&trash, Reason::Compacted, 9), [Some(Unlisted), Some(Lost)]);
+    assert_eq!(check(&trash, Reason::StartAdvanced, 9), [None; 2]);
+    trash.entries.clear();
+    assert_eq!(check(&trash, Reason::Compacted, 9), [Some(Lost); 2]);
+    assert_eq!(
+        check(&trash, Reason::Compacted, 10),
+        [None; 2],
+        "a copied entry may go"
+    );
 }
 
 #[test]

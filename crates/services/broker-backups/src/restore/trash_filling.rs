@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strom_proto::v1;
 use strom_tasks::join;
 use strom_trash::Reason;
-use strom_trash::copies::continues_in_log;
+use strom_trash::copies::{MissingOriginals, continues_in_log};
 use strom_types::{Offset, TopicIdPartition};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
@@ -81,7 +81,7 @@ impl<'a> TrashFilling<'a> {
         if extent.end == extent.start {
             self.wait_for_segment_room(at.offset..source.end_offset).await?;
         }
-        let (mut reading, mut polls, mut lacks_originals) = (self.begin_read(at), 0, false);
+        let (mut reading, mut polls, mut reported) = (self.begin_read(at), 0, None);
         while let Some(task) = reading {
             let read = join(task).await;
             if self.may_be_moving(&read) && polls < QUIET_POLLS {
@@ -97,13 +97,18 @@ impl<'a> TrashFilling<'a> {
             let read = read?;
             // The next read overlaps this append.
             (reading, polls) = (self.begin_read(read.next), 0);
-            if read.has_lost_originals && !lacks_originals {
-                lacks_originals = true;
+            if let Some(missing) = read.missing_originals
+                && reported != Some(missing)
+            {
+                reported = Some(missing);
                 let detail = format!(
                     "records from offset {} on may be compacted, because their originals have left the trash",
                     at.offset
                 );
-                self.accept_loss(detail).await?;
+                match missing {
+                    MissingOriginals::Unlisted => self.filling.losses.report(detail).await?,
+                    MissingOriginals::Lost => self.accept_loss(detail).await?,
+                }
             }
             if let Some(cause) = read.loss {
                 self.skip(at.offset..read.next.offset, cause).await?;
@@ -171,12 +176,9 @@ impl<'a> TrashFilling<'a> {
             .await
     }
 
-    /// The last durable batch stays, because a resumed attempt compares it. Uncompacted originals stay to the end,
-    /// because their first entry shows that none were evicted.
+    /// The last durable batch stays, because a resumed attempt compares it.
     fn release_copied(&self) {
-        if self.reader.reason != Reason::Compacted {
-            let log = &self.filling.log;
-            self.restores.pins.advance(log.id(), log.durable_offset() - 1);
-        }
+        let log = &self.filling.log;
+        self.restores.pins.advance(log.id(), log.durable_offset() - 1);
     }
 }

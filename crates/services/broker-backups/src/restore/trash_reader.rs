@@ -14,7 +14,7 @@ use strom_records::{
     BatchBuilder, BatchHeader, BatchIter, Compression, MAX_DECOMPRESSED_BYTES, without_records,
 };
 use strom_trash::Reason;
-use strom_trash::copies::{LocatedRange, PartitionTrash, RecordLocation};
+use strom_trash::copies::{LocatedRange, MissingOriginals, PartitionTrash, RecordLocation};
 use strom_types::{LeaderEpoch, Offset};
 
 use super::sources::RestoreError;
@@ -52,7 +52,7 @@ pub(super) struct TrashRead {
     pub(super) records: Option<StoredRecords>,
     /// Why the offsets before `next` are lost.
     pub(super) loss: Option<&'static str>,
-    pub(super) has_lost_originals: bool,
+    pub(super) missing_originals: Option<MissingOriginals>,
     pub(super) next: TrashCursor,
 }
 
@@ -108,7 +108,7 @@ impl<S: RecordSource> TrashReader<S> {
         let mut read = TrashRead {
             records: None,
             loss: None,
-            has_lost_originals: trash.has_lost_originals(self.reason, &self.source),
+            missing_originals: None,
             next: TrashCursor::new(range.end, None),
         };
         match range.location {
@@ -135,7 +135,15 @@ impl<S: RecordSource> TrashReader<S> {
                 }
             },
         }
-        if range.location == RecordLocation::Missing || read.has_lost_originals {
+        if read.loss.is_none() {
+            let (offsets, records) = (
+                at.offset..read.next.offset,
+                read.records.as_ref().map_or(0, record_count),
+            );
+            read.missing_originals = trash.missing_originals(self.reason, &self.source, offsets, records);
+        }
+        if range.location == RecordLocation::Missing || read.missing_originals == Some(MissingOriginals::Lost)
+        {
             self.disks.check_complete(trash)?;
         }
         // The records of one entry never change.
@@ -184,6 +192,11 @@ impl<S: RecordSource> TrashReader<S> {
         }
         Ok(end)
     }
+}
+
+fn record_count(read: &StoredRecords) -> i64 {
+    let batches = BatchIter::new(read.records.clone()).map_while(Result::ok);
+    batches.map(|batch| i64::from(batch.header.record_count)).sum()
 }
 
 /// The batches that begin before the end of the offsets, up to the first damaged one. The copy gets new checksums, which

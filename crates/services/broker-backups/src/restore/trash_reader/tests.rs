@@ -69,6 +69,14 @@ fn exactly_the_missing_and_damaged_offsets_are_lost() {
 }
 
 #[test]
+fn compacted_batches_are_not_taken_for_originals() {
+    let mut reader = reader(0..100, -1);
+    (reader.reason, reader.source.entry_id) = (Reason::Compacted, 1);
+    let read = reader.read(TrashCursor::new(0, None)).unwrap();
+    assert_eq!(read.missing_originals, Some(MissingOriginals::Lost));
+}
+
+#[test]
 fn a_restore_stops_if_an_unclean_election_replaces_what_it_has_copied() {
     let mut reader = reader(0..100, -1);
     let next = reader.read(TrashCursor::new(0, None)).unwrap().next;
