@@ -173,6 +173,41 @@ async fn deleted_and_expired_records_return_under_another_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_committed_transaction_returns_although_it_overlaps_an_open_one() {
+    let cluster = single()
+        .setting("offsets.topic.num.partitions", "1")
+        .setting("transaction.state.log.num.partitions", "1")
+        .allow_log("a restore is incomplete")
+        .start()
+        .await;
+    let bootstrap = cluster.bootstrap();
+    let mut raw = RawClient::connect(&bootstrap).await;
+    create_topic(&mut raw, TOPIC, 1, &[]).await;
+    produce_values(&mut raw, TOPIC, 0, &["expired"]).await;
+    let first = transactional_producer(&bootstrap);
+    let second = librdkafka::producer_with(&bootstrap, &[("transactional.id", "other")]);
+    second.init_transactions(PATIENCE).unwrap();
+    open_transaction(&first, TOPIC, "committed").await;
+    open_transaction(&second, TOPIC, "open").await;
+    first.commit_transaction(PATIENCE).unwrap();
+    until("the log has the marker", || async {
+        (log(&bootstrap, TOPIC, 0).await.len() == 4).then_some(())
+    })
+    .await;
+    produce_values(&mut raw, TOPIC, 0, &["last"]).await;
+    assert_eq!(delete_records(&mut raw, TOPIC, 0, 1).await, (1, NONE));
+    wait_listed(&cluster, TOPIC, "expired").await;
+
+    let report = succeeds(&cluster, "trash restore orders --to copy").await;
+    assert!(!report.contains("offset 1 is aborted"), "{report}");
+    let consumer = librdkafka::consumer_with(&bootstrap, "reader", &[("isolation.level", "read_committed")]);
+    consumer.subscribe(&["copy"]).unwrap();
+    let read = librdkafka::take(&consumer, 3).await;
+    let values: Vec<&str> = read.iter().map(|record| record.value.as_str()).collect();
+    assert_eq!(values, ["expired", "committed", "last"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_tiered_topic_returns_from_the_object_store_and_the_disk() {
     let store = TempDir::new().unwrap();
     let cluster = single()

@@ -27,7 +27,7 @@ pub struct DirectoryEntry {
 /// The log of the broker's replica.
 #[derive(Clone, Debug)]
 pub struct LiveLog {
-    /// From the local log start to the last stable offset.
+    /// From the local log start to the high watermark. The last stable offset may be inside a committed transaction.
     pub offsets: Range<Offset>,
     /// Where the leader epochs begin, in ascending order.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
@@ -66,8 +66,8 @@ pub enum RecordLocation {
         id: EntryId,
     },
     LiveLog,
-    /// After the last stable offset of the live log. The replica may still get the records.
-    Unstable,
+    /// After the high watermark of the live log. The replica may still get the records.
+    Uncommitted,
     Missing,
 }
 
@@ -210,7 +210,7 @@ impl PartitionTrash {
             copy.has_gaps |= ranges().count() > 1;
         }
         let source = copy.source.get_or_insert_default();
-        source.end_offset = source.end_offset.max(history.stable_end());
+        source.end_offset = source.end_offset.max(history.committed_end());
         let local = source.start_offset.max(source.remote_end_offset)..source.end_offset;
         copy.restored_bytes = history.bytes_from(local.start);
         copy.has_gaps |= history.lacks(local);

@@ -115,7 +115,7 @@ impl<'a> LogHistory<'a> {
     }
 
     /// The end of the live log or the deleted topic. 0 if the broker has neither.
-    pub(super) fn stable_end(&self) -> Offset {
+    pub(super) fn committed_end(&self) -> Offset {
         let deleted = self.entries(Reason::TopicDeleted).map(|(_, end)| end);
         deleted
             .chain(self.live.map(|log| log.offsets.end))
@@ -158,7 +158,7 @@ impl<'a> LogHistory<'a> {
             }
         }
         let location = match self.live {
-            Some(log) if offsets.start >= log.offsets.start => RecordLocation::Unstable,
+            Some(log) if offsets.start >= log.offsets.start => RecordLocation::Uncommitted,
             _ => RecordLocation::Missing,
         };
         LocatedRange { location, end }

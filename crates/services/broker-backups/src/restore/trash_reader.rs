@@ -112,7 +112,7 @@ impl<S: RecordSource> TrashReader<S> {
             next: TrashCursor::new(range.end, None),
         };
         match range.location {
-            RecordLocation::Unstable => return Err(RestoreError::SourceBehind(at.offset)),
+            RecordLocation::Uncommitted => return Err(RestoreError::SourceBehind(at.offset)),
             RecordLocation::Missing => read.loss = Some("they have left the trash"),
             location => match self.batches(location, at.offset..range.end)? {
                 CheckedBatches::Intact(records, epoch) => {
@@ -158,7 +158,7 @@ impl<S: RecordSource> TrashReader<S> {
         let Some(copied) = at.epoch else { return Ok(()) };
         let last = at.offset - 1;
         let location = self.locate(trash, last).location;
-        if matches!(location, RecordLocation::Missing | RecordLocation::Unstable) {
+        if matches!(location, RecordLocation::Missing | RecordLocation::Uncommitted) {
             return Ok(());
         }
         match self.batches(location, last..at.offset)? {

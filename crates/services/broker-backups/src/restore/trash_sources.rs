@@ -19,10 +19,10 @@ const READ_BYTES: usize = 4 << 20;
 /// The part of a replica's log that a restore from the trash may read. May read the log's files.
 pub fn live_log(partition: &Partition) -> Result<LiveLog, LogError> {
     let log = partition.log();
-    let stable = log.last_stable_offset(partition.high_watermark())?;
+    let high_watermark = partition.high_watermark();
     let (epochs, extent) = (log.epoch_entries()?, log.extent());
     Ok(LiveLog {
-        offsets: extent.start..stable.min(extent.end).max(extent.start),
+        offsets: extent.start..high_watermark.min(extent.end).max(extent.start),
         epochs,
         bytes: extent.size_bytes,
     })

@@ -191,7 +191,7 @@ async fn list_trash(
     join_all(replies).await.into_iter().collect()
 }
 
-/// The offsets that a `read_committed` consumer gets from ListOffsets, as far as the leaders answer.
+/// The offsets that a `read_uncommitted` consumer gets from ListOffsets, as far as the leaders answer.
 async fn leader_offsets(
     call: &Call,
     image: &Image,
@@ -212,7 +212,7 @@ async fn leader_offsets(
     }
     let send = |broker: Broker, partitions| async move {
         let request = v1::ListOffsetsRequest {
-            read_committed: true,
+            read_committed: false,
             partitions,
             ..Default::default()
         };

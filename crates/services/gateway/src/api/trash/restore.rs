@@ -191,7 +191,7 @@ fn source_topic(survey: &TrashSurvey, deletion: &Deletion<'_>) -> v1::BackupTopi
     }
 }
 
-/// The leaders' logs up to their last stable offsets, as far as the leaders answer.
+/// The leaders' logs up to their high watermarks, as far as the leaders answer.
 async fn live_sources(
     call: &Call,
     survey: &TrashSurvey,
