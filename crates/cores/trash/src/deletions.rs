@@ -26,6 +26,8 @@ pub struct TopicLayout {
     /// A topic that was restored from this one has its name.
     pub is_restored: bool,
     pub partitions: Vec<v1::TrashedPartition>,
+    /// The partitions that unfinished restores read, each with its broker. These copies may be damaged.
+    pub tried_sources: BTreeSet<(i32, i32)>,
 }
 
 /// The trash of a cluster.

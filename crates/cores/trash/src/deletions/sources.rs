@@ -51,7 +51,7 @@ impl<'a> ChosenSources<'a> {
         for partition in partitions {
             let state = usize::try_from(partition).ok().and_then(|at| states.get(at));
             let is_silent = |id: &&i32| silent_brokers.contains(*id);
-            let loss = if let Some(copy) = best(copies.get(&partition), reason, state, &mut load) {
+            let loss = if let Some(copy) = best(copies.get(&partition), reason, state, layout, &mut load) {
                 chosen.deleted.push(copy);
                 if !has_end(copy, reason, state) {
                     chosen.outdated.push(partition);
@@ -67,8 +67,13 @@ impl<'a> ChosenSources<'a> {
                 let complete = state.map_or(&[][..], |state| state.complete_replicas.as_slice());
                 let is_unknown = complete.iter().all(|id| silent_brokers.contains(id));
                 is_unknown.then(|| "may lack its deleted records".to_owned())
-            } else if let Some(copy) = best(last_logs.get(&partition), Reason::TopicDeleted, state, &mut load)
-            {
+            } else if let Some(copy) = best(
+                last_logs.get(&partition),
+                Reason::TopicDeleted,
+                state,
+                layout,
+                &mut load,
+            ) {
                 chosen.unchanged.push(copy);
                 loss_of(copy, Reason::TopicDeleted, state)
             } else {
@@ -135,6 +140,7 @@ fn best<'a>(
     copies: Option<&Vec<&'a TrashCopy>>,
     reason: Reason,
     state: Option<&TrashedPartition>,
+    layout: Option<&TopicLayout>,
     load: &mut BTreeMap<i32, usize>,
 ) -> Option<&'a TrashCopy> {
     let best = copies?.iter().copied().max_by_key(|copy| {
@@ -144,6 +150,8 @@ fn best<'a>(
         let is_complete = has_end(copy, reason, state);
         // A replica that lags has an early start, too. Even one in sync may lack records with `acks=1`.
         let latest_end = ((is_intact || !is_complete) && reason == Reason::TopicDeleted).then_some(end);
+        let is_tried =
+            layout.is_some_and(|layout| layout.tried_sources.contains(&(copy.partition, source.broker_id)));
         let turn = Reverse((load.get(&source.broker_id).copied(), source.broker_id));
         (
             is_intact,
@@ -152,6 +160,7 @@ fn best<'a>(
             start,
             !copy.has_gaps,
             !copy.may_mix_histories,
+            !is_tried,
             end,
             turn,
         )

@@ -43,6 +43,7 @@ fn inventory(partitions: usize, copies: Vec<TrashCopy>) -> TrashInventory {
             deleted_ms,
             is_restored: false,
             partitions: vec![partition.clone(); partitions],
+            tried_sources: BTreeSet::new(),
         };
         (id(topic), layout)
     });
@@ -94,6 +95,21 @@ fn complete_replicas_share_the_work() {
     let deletions = trash.deletions();
     assert_eq!((deletions.len(), brokers(&deletions[0])), (1, vec![1, 2, 2]));
     assert!(deletions[0].sources.losses.is_empty());
+}
+
+#[test]
+fn a_second_restore_tries_another_complete_copy() {
+    let copies = (1..=3).map(|broker| copy(1, TopicDeleted, 0, broker, 0..10));
+    let mut trash = inventory(1, copies.collect());
+    for broker in [1, 2, 1] {
+        assert_eq!(brokers(&trash.deletions()[0]), [broker]);
+        trash
+            .topics
+            .get_mut(&id(1))
+            .unwrap()
+            .tried_sources
+            .insert((0, broker));
+    }
 }
 
 #[test]

@@ -57,7 +57,8 @@ pub(super) enum RestoreError {
     )]
     UnknownOutcome(String),
     #[error(
-        "{0}. To restore the other records, keep the new topic, and repeat `strom trash restore` with --allow-missing"
+        "{0}. Keep the new topic. Another broker may have the records, so first run `strom trash restore` with --to and \
+         another name, which prefers other copies. To accept the loss, repeat the first command with --allow-missing"
     )]
     IncompleteTrash(String),
     #[error("this broker's replica of the original topic has not reached offset {0} yet")]

@@ -139,6 +139,7 @@ fn layout(image: &Image, id: TopicId) -> Option<TopicLayout> {
             deleted_ms: Some(trashed.deleted_ms),
             is_restored: restored.is_some_and(|id| image.topic(id).is_some()),
             partitions: trashed.partitions.clone(),
+            ..Default::default()
         });
     };
     let partitions = topic.partitions.values().map(|state| v1::TrashedPartition {

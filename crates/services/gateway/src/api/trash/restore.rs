@@ -75,7 +75,7 @@ async fn plan(
     topic: &v1::NewTopic,
     allows_missing: bool,
 ) -> Result<(v1::BackupTopic, v1::TrashRestore), ApiError> {
-    let survey = TrashSurvey::take(call, Some(name)).await?;
+    let survey = with_tried_sources(TrashSurvey::take(call, Some(name)).await?);
     let mut deletion = select(&survey, name, entry)?;
     let live = deletion.sources.live.iter();
     let live: Vec<_> = live
@@ -132,6 +132,23 @@ async fn plan(
         outdated_partitions: deletion.sources.outdated,
     };
     Ok((source, restore))
+}
+
+/// Damage shows only when a restore reads it. That restore keeps its source, so the next one tries another.
+fn with_tried_sources(mut survey: TrashSurvey) -> TrashSurvey {
+    for (id, restore) in survey.image.topic_restores() {
+        let layout = survey.inventory.topics.get_mut(&restore.topic);
+        let Some((trash, layout)) = restore.trash.as_ref().zip(layout) else {
+            continue;
+        };
+        for (partition, source) in &trash.sources {
+            let state = survey.image.partition(TopicIdPartition::new(id, *partition));
+            if state.is_some_and(|state| state.restoring) {
+                layout.tried_sources.insert((*partition, source.broker_id));
+            }
+        }
+    }
+    survey
 }
 
 fn select<'a>(survey: &'a TrashSurvey, name: &str, entry: &str) -> Result<Deletion<'a>, ApiError> {
