@@ -7,6 +7,7 @@
 mod backup_topics;
 mod cluster;
 mod filling;
+mod first_batch;
 mod gaps;
 mod job;
 mod losses;

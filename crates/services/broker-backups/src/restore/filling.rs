@@ -15,6 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::warn;
 
+use super::first_batch::starting_at;
 use super::gaps::{Gaps, batches_from};
 use super::losses::LossReporter;
 use super::open_transactions::open_transactions;
@@ -158,7 +159,7 @@ impl LogFilling {
 
     /// Appends and removes the parts. With gaps, the log may have their first offsets already.
     pub(super) async fn append_parts(&self, parts: &mut Vec<StoredRecords>) -> Result<(), RestoreError> {
-        let mut new = joined(parts);
+        let mut new = joined(parts).map(|read| starting_at(read, self.log_start));
         parts.clear();
         if self.skips_damage {
             new = new.and_then(|read| batches_from(&read, self.log.log_end_offset()));
@@ -229,7 +230,7 @@ impl LogFilling {
     }
 
     pub(super) async fn append(&self, read: StoredRecords) -> Result<(), RestoreError> {
-        // The first batch may begin before the log start. It begins later if records are missing.
+        // A first batch that cannot be decoded may begin before the log start. It begins later if records are missing.
         self.begin_after(read.base_offset.min(self.log_start)).await?;
         let all = match self.is_other_topic {
             true => with_copied_producers(&read.records),

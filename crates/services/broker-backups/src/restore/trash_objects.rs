@@ -22,6 +22,7 @@ use strom_types::{MetadataOffset, Offset, TopicIdPartition};
 
 use super::Restores;
 use super::filling::LogFilling;
+use super::first_batch::starting_at;
 use super::remote_segments::manifest_id;
 use super::sources::RestoreError;
 use super::trash_space::wait_for_room;
@@ -130,7 +131,7 @@ impl ObjectRestore<'_> {
             let _permit = storage.segment_reads.acquire().await;
             let copied = match earlier {
                 Some(copied) => Ok(copied),
-                None => rewrite(&self.source, slice, &target, id).await,
+                None => rewrite(&self.source, slice, &target, id, self.filling.log_start).await,
             };
             match copied {
                 Ok(mut copied) => {
@@ -264,6 +265,7 @@ async fn rewrite(
     slice: &SegmentSlice,
     target: &ManifestReader,
     id: SegmentId,
+    log_start: Offset,
 ) -> Result<UploadedSegment, RestoreError> {
     let invalid = |error: IndexError| RestoreError::Waiting(format!("cannot copy a segment: {error}"));
     let (mut reader, end_offset) = (batches_of(source, slice), slice.offsets.end);
@@ -277,7 +279,12 @@ async fn rewrite(
         let mut records = Vec::new();
         for batch in batches {
             if slice.offsets.contains(&batch.header.last_offset()) {
-                records.extend_from_slice(&batch.bytes);
+                let read = StoredRecords {
+                    base_offset: batch.header.base_offset,
+                    next_offset: batch.header.next_offset(),
+                    records: batch.bytes,
+                };
+                records.extend_from_slice(&starting_at(read, log_start).records);
             }
         }
         if !records.is_empty() {
@@ -319,9 +326,10 @@ mod tests {
             leader_epoch,
             uuid: uuid::Uuid::nil(),
         };
-        let (mut indexer, mut object) = (SegmentIndexer::new(Upload { id, end_offset: 3 }), Vec::new());
-        for offset in 0..3 {
+        let (mut indexer, mut object) = (SegmentIndexer::new(Upload { id, end_offset: 6 }), Vec::new());
+        for offset in [0, 2, 4] {
             let mut builder = BatchBuilder::new().producer(producer_id, ProducerEpoch(0), 0);
+            builder.push(&NewRecord::default()).unwrap();
             builder.push(&NewRecord::default()).unwrap();
             let batch = BytesMut::from(&builder.build().unwrap()[..]);
             let batch = patch_in_place(batch, offset, leader_epoch).unwrap();
@@ -345,14 +353,16 @@ mod tests {
 
         let slice = SegmentSlice {
             segment: uploaded.segment,
-            offsets: 1..2,
+            // It begins inside the second batch.
+            offsets: 3..4,
         };
-        let id = SegmentId { base_offset: 1, ..id };
-        let copied = rewrite(&source, &slice, &target, id).await.unwrap();
+        let id = SegmentId { base_offset: 3, ..id };
+        let copied = rewrite(&source, &slice, &target, id, 3).await.unwrap();
         let mut reader = SegmentBatches::new(store, &target.folder, copied.segment);
         let footer = reader.footer().await.unwrap();
         let batches = reader.next_batches().await.unwrap().unwrap();
-        assert_eq!((batches.len(), batches[0].header.base_offset), (1, 1));
+        assert_eq!((batches.len(), batches[0].header.base_offset), (1, 3));
+        assert_eq!(batches[0].header.record_count, 1);
         assert_ne!(batches[0].header.producer_id, producer_id);
         assert_eq!(batches[0].header.producer_id, footer.aborted[0].producer_id);
         assert_eq!(footer.producers, None);

@@ -10,13 +10,12 @@ use bytes::Bytes;
 use strom_backup_reader::StoredRecords;
 use strom_log::LogError;
 use strom_proto::v1;
-use strom_records::{
-    BatchBuilder, BatchHeader, BatchIter, Compression, MAX_DECOMPRESSED_BYTES, without_records,
-};
+use strom_records::BatchIter;
 use strom_trash::Reason;
 use strom_trash::copies::{LocatedRange, MissingOriginals, PartitionTrash, RecordLocation};
 use strom_types::{LeaderEpoch, Offset};
 
+use super::first_batch::starting_at;
 use super::sources::RestoreError;
 
 /// What a broker has of the original partition. The calls wait for the disks.
@@ -126,7 +125,7 @@ impl<S: RecordSource> TrashReader<S> {
                         epoch: Some(epoch),
                         location: Some(location),
                     };
-                    read.records = Some(starting_at(&records, self.source.start_offset).unwrap_or(records));
+                    read.records = Some(starting_at(records, self.source.start_offset));
                 }
                 CheckedBatches::Empty => {}
                 CheckedBatches::Damaged => {
@@ -233,41 +232,4 @@ fn check_batches(records: &Bytes, offsets: Range<Offset>) -> CheckedBatches {
         None if is_exhausted => CheckedBatches::Empty,
         None => CheckedBatches::Damaged,
     }
-}
-
-/// Lets the first batch begin at the log start. Its deleted records would otherwise outlive a purge, and enter the new
-/// topic's trash. `None` if it has none, or cannot be decoded.
-fn starting_at(read: &StoredRecords, start: Offset) -> Option<StoredRecords> {
-    let deleted = i32::try_from(start - read.base_offset)
-        .ok()
-        .filter(|count| *count > 0)?;
-    let first = BatchIter::new(read.records.clone()).next()?.ok()?;
-    let up_to_start = BatchHeader {
-        last_offset_delta: deleted,
-        ..first.header
-    };
-    let header = BatchHeader {
-        base_offset: start,
-        base_sequence: up_to_start.last_sequence(),
-        last_offset_delta: first.header.last_offset_delta - deleted,
-        ..first.header
-    };
-    let mut builder = BatchBuilder::replacing(&header, Compression::of(header.codec().ok()?));
-    for record in first.records(MAX_DECOMPRESSED_BYTES).ok()? {
-        let record = record.ok()?;
-        if record.offset >= start {
-            builder.push_record(&record).ok()?;
-        }
-    }
-    let batch = match builder.is_empty() {
-        true => without_records(&header),
-        false => builder.build(),
-    };
-    Some(StoredRecords {
-        records: [batch.ok()?, read.records.slice(first.bytes.len()..)]
-            .concat()
-            .into(),
-        base_offset: start,
-        next_offset: read.next_offset,
-    })
 }

@@ -1,6 +1,6 @@
 //! Reads a log that is damaged, cut or replaced during a restore.
 
-use strom_records::{NewRecord, empty_batch};
+use strom_records::empty_batch;
 use strom_trash::copies::LiveLog;
 
 use super::*;
@@ -104,31 +104,4 @@ fn the_copy_has_nothing_below_the_log_start() {
     reader.source.start_offset = 15;
     let read = reader.read(TrashCursor::new(15, None)).unwrap().records.unwrap();
     assert_eq!((read.base_offset, read.next_offset), (15, 30));
-
-    let mut builder = BatchBuilder::new();
-    for timestamp in [70, 80, 90] {
-        builder
-            .push(&NewRecord {
-                timestamp,
-                ..Default::default()
-            })
-            .unwrap();
-    }
-    let whole = StoredRecords {
-        records: builder.build().unwrap(),
-        base_offset: 0,
-        next_offset: 3,
-    };
-    let batch = BatchIter::new(starting_at(&whole, 1).unwrap().records)
-        .next()
-        .unwrap()
-        .unwrap();
-    batch.verify_crc().unwrap();
-    assert_eq!((batch.header.base_offset, batch.header.next_offset()), (1, 3));
-    let records = batch.records(MAX_DECOMPRESSED_BYTES).unwrap().flatten();
-    assert!(
-        records
-            .map(|record| (record.offset, record.timestamp))
-            .eq([(1, 80), (2, 90)])
-    );
 }
