@@ -1,6 +1,6 @@
 //! Fills the logs of partitions from the same restore point or from the trash, and reports them to the controllers.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -54,9 +54,10 @@ impl PendingPartition {
 /// What this broker is working on.
 #[derive(Default)]
 pub(super) struct Attempts {
-    running: BTreeSet<TopicIdPartition>,
-    /// Partitions that have failed, and when to try them again.
-    failed: BTreeMap<TopicIdPartition, Instant>,
+    /// With whether the attempt allows missing records.
+    running: BTreeMap<TopicIdPartition, bool>,
+    /// Attempts that have failed, and when to repeat them. One that newly allows missing records does not wait.
+    failed: BTreeMap<(TopicIdPartition, bool), Instant>,
 }
 
 impl Attempts {
@@ -67,14 +68,20 @@ impl Attempts {
     }
 
     /// Returns whether the caller has to restore the partition now.
-    pub(super) fn begin(&mut self, key: TopicIdPartition) -> bool {
-        !self.failed.contains_key(&key) && self.running.insert(key)
+    pub(super) fn begin(&mut self, key: TopicIdPartition, allows_missing: bool) -> bool {
+        let is_due = !self.failed.contains_key(&(key, allows_missing)) && !self.running.contains_key(&key);
+        if is_due {
+            self.running.insert(key, allows_missing);
+        }
+        is_due
     }
 
     fn end(&mut self, key: TopicIdPartition, is_restored: bool) {
-        self.running.remove(&key);
-        if !is_restored {
-            self.failed.insert(key, Instant::now() + RETRY_PAUSE);
+        if let Some(allows_missing) = self.running.remove(&key)
+            && !is_restored
+        {
+            self.failed
+                .insert((key, allows_missing), Instant::now() + RETRY_PAUSE);
         }
     }
 }
@@ -449,7 +456,20 @@ fn catch_panic<T>(
 
 #[cfg(test)]
 mod tests {
+    use strom_types::TopicId;
+
     use super::*;
+
+    #[test]
+    fn allowing_missing_records_ends_the_pause() {
+        let (mut attempts, key) = (Attempts::default(), TopicIdPartition::new(TopicId::ZERO, 0));
+        for allows_missing in [false, true] {
+            assert!(attempts.begin(key, allows_missing));
+            assert!(!attempts.begin(key, true), "it is running");
+            attempts.end(key, false);
+            assert!(!attempts.begin(key, allows_missing));
+        }
+    }
 
     #[tokio::test]
     async fn a_panic_on_a_blocking_thread_is_a_failed_attempt() {

@@ -71,7 +71,7 @@ impl Restores {
         let mut groups: BTreeMap<_, Vec<PendingPartition>> = BTreeMap::new();
         attempts.end_pauses();
         for pending in own {
-            if attempts.begin(pending.key) {
+            if attempts.begin(pending.key, pending.restore.allow_missing) {
                 let origin = &pending.restore.origin;
                 let point = pending
                     .restore
