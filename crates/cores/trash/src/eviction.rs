@@ -321,12 +321,13 @@ impl TrashContents {
                 // Its first segment may have the last records of such a cut.
                 let ends_cut = stored.segments.range(..needed_end).next().is_some();
                 let first_end = if ends_cut { needed_end } else { entry.offsets.end };
-                // A restore of compacted records fails without its first entry.
-                let is_being_restored = matches!(entry.reason, Reason::StartAdvanced | Reason::TopicDeleted)
-                    && self
-                        .pins
-                        .get(partition)
-                        .is_some_and(|pins| pins.values().any(|copied| copied.start < first_end));
+                let is_being_restored = matches!(
+                    entry.reason,
+                    Reason::StartAdvanced | Reason::Compacted | Reason::TopicDeleted
+                ) && self
+                    .pins
+                    .get(partition)
+                    .is_some_and(|pins| pins.values().any(|copied| copied.start < first_end));
                 let is_routine = match entry.reason {
                     Reason::StartAdvanced | Reason::Compacted => {
                         let received = entries.log_end.saturating_sub(entry.log_end);

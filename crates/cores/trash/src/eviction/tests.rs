@@ -100,11 +100,13 @@ fn a_moved_log_keeps_the_full_retention() {
 
 #[test]
 fn copied_segments_go_before_other_deletions() {
-    let mut contents = contents(&[(0, Reason::TopicDeleted, 0, 10), (1, Reason::TopicDeleted, 0, 30)]);
-    for from in [0, 15] {
-        contents.pin(contents.partitions()[1], 1, from);
+    for reason in [Reason::TopicDeleted, Reason::Compacted] {
+        let mut contents = contents(&[(0, Reason::TopicDeleted, 0, 10), (1, reason, 0, 30)]);
+        for from in [0, 15] {
+            contents.pin(contents.partitions()[1], 1, from);
+        }
+        assert_eq!(evicted(&contents, |goal| goal.bytes = 99), [2, 1]);
     }
-    assert_eq!(evicted(&contents, |goal| goal.bytes = 99), [2, 1]);
 }
 
 #[test]
