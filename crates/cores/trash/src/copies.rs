@@ -186,11 +186,11 @@ impl PartitionTrash {
             Some(range) if range.offsets.start < entry.offsets.start => {
                 begin_in_bucket(&mut copy, range);
                 copy.bytes = copy.bytes.saturating_add(range.bytes);
-                copy.has_gaps = range.offsets.end < entry.offsets.start;
+                copy.has_gaps |= range.offsets.end < entry.offsets.start;
             }
             Some(_) => {}
             None => {
-                copy.has_gaps =
+                copy.has_gaps |=
                     self.is_bucket_unknown && self.tiered_start.is_some() && entry.offsets.start > 0;
             }
         }
@@ -213,7 +213,7 @@ impl PartitionTrash {
         source.end_offset = source.end_offset.max(history.committed_end());
         let local = source.start_offset.max(source.remote_end_offset)..source.end_offset;
         copy.restored_bytes = history.bytes_from(local.start);
-        copy.has_gaps |= history.lacks(local);
+        copy.has_gaps |= history.lacks_segments_from(local.start) || history.lacks(local);
         copy.may_mix_histories = history.may_be_mixed(&self.entries);
         copy.last_epoch = copy.last_epoch.max(history.last_epoch().get());
         Some(copy)
@@ -273,6 +273,7 @@ fn entry_copy(held: &DirectoryEntry) -> v1::TrashCopy {
         restored_bytes: entry.bytes,
         deleted_ms: entry.deleted_at.0,
         remaining_ms: held.remaining_ms,
+        has_gaps: entry.lacks_segments,
         ..Default::default()
     }
 }

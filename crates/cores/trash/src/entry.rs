@@ -38,6 +38,8 @@ pub struct TrashEntry {
     pub follows_config_change: bool,
     /// Earlier records that were deleted for the same reason have been evicted before their deadline.
     pub follows_eviction: bool,
+    /// At the last check, a segment within `offsets` was missing, or the files could not be listed.
+    pub lacks_segments: bool,
 }
 
 #[cfg(test)]
@@ -64,6 +66,7 @@ mod tests {
                 retention_ms: 86_400_000,
                 follows_config_change: false,
                 follows_eviction: false,
+                lacks_segments: false,
             }
         }
     }

@@ -71,6 +71,16 @@ impl StoredEntry {
         Some(entry)
     }
 
+    /// The segments that must exist, if the entry has once had `received`. Evictions take only the first ones.
+    pub fn expected_segments(&self, received: &BTreeSet<Offset>) -> BTreeSet<Offset> {
+        let first = self.segments.keys().next().copied().unwrap_or(Offset::MIN);
+        received
+            .range(first..)
+            .chain(self.segments.keys())
+            .copied()
+            .collect()
+    }
+
     /// The steps that remove the entry from its front. The last segment goes with the entry.
     fn evictions(&self, is_early: bool) -> impl Iterator<Item = Eviction> {
         let whole = Eviction {

@@ -10,6 +10,7 @@ mod intake;
 mod names;
 mod purging;
 pub(crate) mod reading;
+mod segment_marks;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;

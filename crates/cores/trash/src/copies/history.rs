@@ -138,6 +138,12 @@ impl<'a> LogHistory<'a> {
             .fold(self.live.map_or(0, |log| log.bytes), u64::saturating_add)
     }
 
+    pub(super) fn lacks_segments_from(&self, offset: Offset) -> bool {
+        self.entries
+            .iter()
+            .any(|(held, end)| *end > offset && held.entry.lacks_segments)
+    }
+
     pub(super) fn lacks(&self, offsets: Range<Offset>) -> bool {
         let mut ranges: Vec<Range<Offset>> = self.ranges().map(|(_, range)| range).collect();
         ranges.sort_by_key(|range| range.start);

@@ -24,6 +24,7 @@ fn held(id: u64, reason: Reason, offsets: Range<Offset>) -> DirectoryEntry {
         retention_ms: 1,
         follows_config_change: false,
         follows_eviction: false,
+        lacks_segments: false,
     };
     DirectoryEntry {
         dir: 0,
@@ -75,6 +76,18 @@ fn strays_and_unchanged_logs_can_be_sources() {
     );
     let missing = stray.missing_originals(Reason::Compacted, &v1::TrashSource::default(), 0..10, 9);
     assert_eq!(missing, Some(MissingOriginals::Unlisted));
+}
+
+#[test]
+fn a_missing_segment_is_a_gap_in_each_copy_that_reads_it() {
+    for at in 0..2 {
+        let mut trash = trash(
+            &[(Reason::StartAdvanced, 0..10), (Reason::TopicDeleted, 10..30)],
+            None,
+        );
+        trash.entries[at].entry.lacks_segments = true;
+        assert_eq!(extents(&trash), [(0, 10, 30, true), (10, 30, 30, at == 1)]);
+    }
 }
 
 #[test]

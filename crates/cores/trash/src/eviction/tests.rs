@@ -132,3 +132,13 @@ fn a_restore_needs_room_for_its_part_of_the_largest_segment() {
         [0..30, 18..30, 20..30, 40..50].map(|offsets| contents.restore_step_bytes(partition, &offsets));
     assert_eq!(needed, [500, 100, 10, 0]);
 }
+
+#[test]
+fn evicted_segments_are_not_expected() {
+    let contents = contents(&[(0, Reason::TopicDeleted, 10, 30)]);
+    let stored = contents.get(EntryId(1)).unwrap();
+    assert_eq!(
+        stored.expected_segments(&BTreeSet::from([0, 15, 20])),
+        BTreeSet::from([10, 15, 20])
+    );
+}

@@ -11,7 +11,7 @@ use strom_trash::{EntryId, Reason, TrashEntry};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs, validate_topic_name};
 
 use super::destruction::{destroy_file, destroy_segment};
-use super::names::{EVICTION_MARK, FILLED_MARK, PARTIAL_FILE, TOPIC_SUFFIX};
+use super::names::{EVICTION_MARK, PARTIAL_FILE, SEGMENT_MARK, TOPIC_SUFFIX};
 use super::{Disposal, INDEX_BITS, Trash, TrashState, list_if_exists, unix_ms};
 use crate::error::is_out_of_handles;
 use crate::partition_dirs::{TRASH_SUFFIX, read_topic_in};
@@ -71,6 +71,7 @@ impl Trash {
             follows_config_change: changed.is_some_and(|at| now.saturating_sub(*at) < ROUTINE_MS)
                 || state.defaults.have_just_changed(now),
             follows_eviction: false,
+            lacks_segments: false,
         };
         if let Some(purge) = state
             .policy
@@ -144,9 +145,17 @@ impl Trash {
     /// Moves only the `.log` file. Returns `false` if it stays where it is.
     pub(crate) fn take_segment(&self, entry: Option<EntryId>, dir: &Path, base: Offset) -> bool {
         let path = SegmentFile::Log.path(dir, base);
-        entry
-            .and_then(|id| report(&path, self.take_file(id, &path, base)))
-            .unwrap_or(false)
+        let Some(id) = entry else { return false };
+        let taken = self.take_file(id, &path, base);
+        // A segment that cannot be moved is destroyed, and its mark shows the gap.
+        let belongs = match &taken {
+            Ok(is_taken) => *is_taken,
+            Err(error) => error.kind() != io::ErrorKind::NotFound,
+        };
+        if belongs && let Some(folder) = self.folder_of(id) {
+            let _ = self.mark_segment(&folder, base);
+        }
+        report(&path, taken).unwrap_or(false)
     }
 
     fn take_file(&self, id: EntryId, path: &Path, base: Offset) -> io::Result<bool> {
@@ -159,14 +168,9 @@ impl Trash {
         let Some(to) = stored.map(|stored| SegmentFile::Log.path(&self.folder(&stored.entry), base)) else {
             return Ok(false);
         };
-        // The log still has these offsets, so nothing else would show the loss of the originals.
-        let needs_mark = stored.is_some_and(|stored| stored.entry.reason == Reason::Compacted);
         drop(state);
         // If the entry is evicted meanwhile, this fails, or the file is removed with the folder.
         self.storage.rename(path, &to)?;
-        if needs_mark {
-            let _ = self.storage.open(&to.with_file_name(FILLED_MARK), true);
-        }
         let mut state = self.state.lock();
         self.record_segment(&mut state, id, base, size);
         state.cached.push(to);
@@ -244,7 +248,10 @@ impl Trash {
             };
             match self.folder_of(id).map(|folder| self.measure_entry(id, &folder)) {
                 Some(Err(error)) if is_out_of_handles(&error) => return,
-                Some(Err(error)) => tracing::warn!(entry = id.0, %error, "cannot read an entry of the trash"),
+                Some(Err(error)) => {
+                    tracing::warn!(entry = id.0, %error, "cannot read an entry of the trash");
+                    self.set_lacks_segments(id, true);
+                }
                 _ => {}
             }
             self.state.lock().unmeasured.swap_remove(at);
@@ -253,10 +260,8 @@ impl Trash {
 
     fn measure_entry(&self, id: EntryId, folder: &Path) -> io::Result<()> {
         let mut topic = None;
-        for file in list_if_exists(&*self.storage, folder)?
-            .iter()
-            .filter(|file| !file.is_dir)
-        {
+        let files = list_if_exists(&*self.storage, folder)?;
+        for file in files.iter().filter(|file| !file.is_dir) {
             let path = folder.join(&file.name);
             if let Some(base) = offset_of_name(&file.name, "log") {
                 let size = self.storage.open(&path, false).and_then(|file| file.size());
@@ -267,7 +272,7 @@ impl Trash {
                 topic = validate_topic_name(name).is_ok().then(|| Arc::<str>::from(name));
             } else if file.name == EVICTION_MARK {
                 self.record_eviction(id);
-            } else if file.name == FILLED_MARK {
+            } else if offset_of_name(&file.name, SEGMENT_MARK).is_some() {
                 if let Some(stored) = self.state.lock().contents.get_mut(id) {
                     stored.was_filled = true;
                 }
@@ -275,6 +280,8 @@ impl Trash {
                 destroy_file(&*self.storage, &path)?;
             }
         }
+        let _ = self.mark_segments(folder, &files);
+        self.set_lacks_segments(id, !self.has_segments(id, folder, &files));
         if let Some(topic) = topic.or_else(|| read_topic_in(&*self.storage, folder))
             && let Some(stored) = self.state.lock().contents.get_mut(id)
         {

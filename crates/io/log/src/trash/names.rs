@@ -13,8 +13,8 @@ pub(super) const TOPIC_SUFFIX: &str = ".topic";
 pub(super) const PARTIAL_FILE: &str = "partial";
 /// An empty file in an entry, for `TrashEntry::follows_eviction`.
 pub(super) const EVICTION_MARK: &str = "follows-eviction";
-/// An empty file in an entry, for `StoredEntry::was_filled`.
-pub(super) const FILLED_MARK: &str = "filled";
+/// The extension of an empty file that is named after a segment of its entry.
+pub(super) const SEGMENT_MARK: &str = "received";
 
 fn with_crc(text: &str) -> String {
     format!("{text}.{:08x}", crc32c::crc32c(text.as_bytes()))
@@ -68,6 +68,7 @@ pub(super) fn parse_entry(name: &str) -> Option<TrashEntry> {
         retention_ms: next(fields)?,
         follows_config_change: next(fields)?,
         follows_eviction: false,
+        lacks_segments: false,
     };
     let is_valid = (1..u64::MAX / 2).contains(&id.0) && (0..=parsed.offsets.end).contains(&original_start);
     (is_valid && entry(&parsed) == name).then_some(parsed)

@@ -1,5 +1,7 @@
 //! The trash on a disk that lacks space, or has lost files.
 
+use std::time::Instant;
+
 use super::*;
 
 #[test]
@@ -34,4 +36,26 @@ fn lost_originals_stay_listed_and_cannot_be_read() {
     let (entry, _) = dir.trash().entries().remove(1);
     read(&dir, &entry).unwrap_err();
     assert_eq!((entry.offsets, entry.bytes), (6..12, 0));
+}
+
+#[test]
+fn a_missing_segment_is_noticed_before_and_after_a_restart() {
+    for (is_whole, base) in [(true, 6), (true, 18), (false, 6)] {
+        let (disk, dir, log) = filled();
+        if is_whole {
+            dir.trash_logs(&[(id(0), DELETED)]).unwrap();
+        } else {
+            log.truncate_to(2).unwrap();
+        }
+        let lacks_segments = |dir: &LogDir| dir.trash().entries()[0].0.lacks_segments;
+        let deadline = Instant::now() + Duration::from_secs(60);
+        dir.trash().check_segments(None, deadline);
+        assert!(!lacks_segments(&dir));
+        let trash = root().join("trash.deleted");
+        let folder = trash.join(&disk.list(&trash).unwrap()[0].name);
+        disk.remove_file(&folder.join(format!("{base:020}.log"))).unwrap();
+        dir.trash().check_segments(Some("orders"), deadline);
+        assert!(lacks_segments(&dir));
+        assert!(lacks_segments(&on(&disk.after_kill(), with_wal()).0));
+    }
 }

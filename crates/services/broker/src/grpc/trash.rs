@@ -1,7 +1,7 @@
 //! ListTrash: what this broker can restore from its disks and from the object store.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use prost::Message;
 use strom_broker_backups::live_log;
@@ -19,6 +19,8 @@ use tokio::time::timeout;
 use tonic::Status;
 
 const METADATA_WAIT_MAX: Duration = Duration::from_secs(10);
+/// A large trash on a slow disk must still be listed before the gateway gives up.
+const CHECK_TIME_MAX: Duration = Duration::from_secs(3);
 /// Together below gRPC's default limit of 4 MiB.
 const COPIES_BYTES_MAX: usize = 3 << 20;
 const GROUPS_BYTES_MAX: usize = 512 << 10;
@@ -76,7 +78,9 @@ fn list_copies(
     reply.purge_obstacles.extend(remote.purge_obstacles);
     let mut partitions: BTreeMap<TopicIdPartition, PartitionTrash> = BTreeMap::new();
     let dirs = broker.dirs().all().iter().enumerate();
+    let deadline = Instant::now() + CHECK_TIME_MAX;
     for (dir, log_dir) in dirs.filter(|(_, log_dir)| log_dir.failure().is_none()) {
+        log_dir.trash().check_segments(topic, deadline);
         for (entry, remaining_ms) in log_dir.trash().entries() {
             if topic.is_none_or(|name| *name == *entry.topic) {
                 let trash = partitions.entry(entry.partition).or_default();
