@@ -114,7 +114,10 @@ impl PurgeAttempt<'_> {
         purges.retain(|purge| !waiting.contains(&purge.scope.id));
         let scopes = PurgeScopes::new(purges.iter().map(|purge| purge.scope));
         self.remove_set_aside(&scopes).map_err(failed)?;
-        trash.erase_from_later_entries(&scopes).map_err(failed)?;
+        let without_room = trash
+            .erase_from_later_entries(&scopes, shared.disk_reserve())
+            .map_err(failed)?;
+        purges.retain(|purge| !without_room.iter().any(|id| purge.scope.covers(id.topic_id)));
         if purges.is_empty() || !shared.wal.erase(mark).map_err(|error| shared.fail_with(error))? {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use std::io;
 
 use bytes::Bytes;
 use strom_records::{Batch, MAX_DECOMPRESSED_BYTES, RetainedRecords, retain_records, without_records};
-use strom_trash::purges::{PurgeScope, PurgeScopes};
+use strom_trash::purges::{PurgeScope, PurgeScopes, may_copy};
 use strom_trash::{EntryId, TrashEntry};
 use strom_types::{Offset, TopicIdPartition};
 
@@ -15,7 +15,7 @@ use super::reading::{READ_BYTES, next_batch};
 use super::{Trash, TrashState, list_if_exists, names, unix_ms};
 use crate::batch_reader::BatchReader;
 use crate::segment::SegmentFile;
-use crate::storage::{DirEntry, write_all_at};
+use crate::storage::{DirEntry, StorageFile, write_all_at};
 
 /// Number of finished purges that are remembered although the metadata lacks them. Older metadata may have them.
 const PAST_PURGES_MAX: usize = 1_000;
@@ -194,8 +194,14 @@ impl Trash {
     }
 
     /// A log's first segment may have entered the trash after the purge, before its purged records were erased.
-    pub(crate) fn erase_from_later_entries(&self, scopes: &PurgeScopes) -> io::Result<()> {
+    /// Returns the partitions that wait for disk space.
+    pub(crate) fn erase_from_later_entries(
+        &self,
+        scopes: &PurgeScopes,
+        reserve: u64,
+    ) -> io::Result<Vec<TopicIdPartition>> {
         self.measure();
+        let mut without_room = Vec::new();
         let partitions = self.state.lock().contents.partitions();
         for partition in partitions.into_iter().filter(|id| scopes.covers(id.topic_id)) {
             let floor = self.first_needed(partition);
@@ -209,27 +215,38 @@ impl Trash {
                 );
             }
             for (id, base) in segments {
-                if let Err(error) = self.rewrite_segment(id, base, floor) {
-                    tracing::warn!(%partition, %error, "removing an entry of the trash whose purged records cannot be erased");
-                    self.remove_entry(id);
+                match self.rewrite_segment(id, base, floor, reserve) {
+                    Ok(true) => {}
+                    Ok(false) => without_room.push(partition),
+                    Err(error) => {
+                        tracing::warn!(%partition, %error, "removing an entry of the trash whose purged records cannot be erased");
+                        self.remove_entry(id);
+                    }
                 }
             }
         }
-        self.remove_leftovers()
+        self.state.lock().logs_without_room.extend(&without_room);
+        self.remove_leftovers().map(|()| without_room)
     }
 
-    fn rewrite_segment(&self, id: EntryId, base: Offset, floor: Offset) -> io::Result<()> {
+    /// Returns `false` if the copy would take space that appends may need.
+    fn rewrite_segment(&self, id: EntryId, base: Offset, floor: Offset, reserve: u64) -> io::Result<bool> {
         let _turn = self.turn.lock();
         let Some(folder) = self.folder_of(id) else {
-            return Ok(());
+            return Ok(true);
         };
         let path = SegmentFile::Log.path(&folder, base);
         // The next start removes a file with this name.
         let staged = path.with_extension("deleted");
-        let (old, new) = (
-            self.storage.open(&path, false)?,
-            self.storage.open(&staged, true)?,
-        );
+        let old = self.storage.open(&path, false)?;
+        if !has_records_below(&*old, floor)? {
+            return Ok(true);
+        }
+        // Nothing is evicted during the copy, so the trash does not count as free.
+        if !may_copy(old.size()?, self.storage.available_bytes().unwrap_or(0), reserve) {
+            return Ok(false);
+        }
+        let new = self.storage.open(&staged, true)?;
         let (mut batches, mut size) = (BatchReader::new(0..old.size()?, READ_BYTES), 0);
         while let Some(batch) = next_batch(&mut batches, &*old)? {
             let bytes = without_records_below(&batch, floor)?.unwrap_or(batch.bytes);
@@ -239,8 +256,18 @@ impl Trash {
         new.sync_data()?;
         self.storage.rename(&staged, &path)?;
         self.record_segment(&mut self.state.lock(), id, base, size);
-        Ok(())
+        Ok(true)
     }
+}
+
+fn has_records_below(file: &dyn StorageFile, floor: Offset) -> io::Result<bool> {
+    let mut batches = BatchReader::new(0..file.size()?, READ_BYTES);
+    while let Some(batch) = next_batch(&mut batches, file)?.filter(|batch| batch.header.base_offset < floor) {
+        if without_records_below(&batch, floor)?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// `None` if the batch does not change. Headers and markers stay, because producers and epochs are rebuilt from them.

@@ -59,3 +59,21 @@ fn a_missing_segment_is_noticed_before_and_after_a_restart() {
         assert!(lacks_segments(&on(&disk.after_kill(), with_wal()).0));
     }
 }
+
+#[test]
+fn a_purge_waits_for_the_room_to_rewrite_a_later_entry() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    fill(&dir, 0).set_log_start_offset(1).unwrap();
+    dir.housekeep().unwrap();
+    dir.trash().follow(purge(false, 1));
+    dir.trash_logs(&[(id(0), DELETED)]).unwrap();
+    disk.set_capacity(disk.used_bytes() + 4_400);
+    dir.set_disk_reserve(2_000);
+    dir.housekeep().unwrap();
+    assert_eq!(dir.trash().logs_without_room(), [id(0)]);
+    disk.set_capacity(1 << 20);
+    complete_purges(&dir);
+    assert_eq!(listed(&dir), [(Reason::TopicDeleted, 1..22)]);
+    assert!(dir.trash().logs_without_room().is_empty() && !grep(&disk, &root(), 0));
+}
