@@ -191,23 +191,21 @@ impl Trash {
         let Some(path) = self.folder_of(id).map(|folder| folder.join(PARTIAL_FILE)) else {
             return false;
         };
-        let copy = || -> io::Result<bool> {
-            let bytes = file.size()?.saturating_sub(position);
-            if bytes == 0 || !self.has_room_for(bytes, reserve)? {
-                self.evicted_early_bytes.fetch_add(bytes, Ordering::Relaxed);
-                return Ok(false);
-            }
-            copy_range(
-                file,
-                position..position + bytes,
-                &*self.storage.open(&path, true)?,
-            )
-            .map(|()| true)
+        let Some(end) = report(&path, file.size()).filter(|end| *end > position) else {
+            return false;
         };
-        report(&path, copy()).unwrap_or_else(|| {
-            let _ = destroy_file(&*self.storage, &path);
-            false
-        })
+        let bytes = end - position;
+        let copy = || -> io::Result<()> {
+            if !self.has_room_for(bytes, reserve)? {
+                return Err(io::Error::other("the disk has no spare space"));
+            }
+            copy_range(file, position..end, &*self.storage.open(&path, true)?)
+        };
+        let Err(error) = copy() else { return true };
+        tracing::warn!(path = %path.display(), bytes, %error, "cannot keep truncated records in the trash");
+        self.evicted_early_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let _ = destroy_file(&*self.storage, &path);
+        false
     }
 
     pub(crate) fn add_tail(&self, id: EntryId, base: Offset) {

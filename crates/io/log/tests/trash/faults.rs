@@ -77,3 +77,14 @@ fn a_purge_waits_for_the_room_to_rewrite_a_later_entry() {
     assert_eq!(listed(&dir), [(Reason::TopicDeleted, 1..22)]);
     assert!(dir.trash().logs_without_room().is_empty() && !grep(&disk, &root(), 0));
 }
+
+#[test]
+fn a_truncated_tail_that_is_not_kept_counts_as_evicted() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = fill(&dir, 0);
+    disk.set_capacity(disk.used_bytes() + 3_000);
+    dir.set_disk_reserve(2_000);
+    log.truncate_to(20).unwrap();
+    assert!(listed(&dir).is_empty() && dir.trash().evicted_early_bytes() > 0);
+}
