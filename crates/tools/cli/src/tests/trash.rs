@@ -15,6 +15,7 @@ fn listing() -> DescribeTrashResponse {
         id: id.into(),
         topic: "orders".into(),
         reason: reason.into(),
+        record_count: 1 << 30,
         former_limits: vec!["retention.ms=1000".into()],
         groups: vec![FormerGroup {
             group_id: "readers".into(),
@@ -109,6 +110,11 @@ async fn a_purge_waits_for_the_brokers_and_names_the_remaining_copies() {
     .await;
     let ran = strom(&broker.address, "trash purge orders", "").await;
     assert_eq!((ran.code, broker.count(ApiKey::PurgeTrash)), (ExitCode::Usage, 0));
+    assert!(
+        ran.err.contains("to purge") && !ran.err.contains("records"),
+        "{}",
+        ran.err
+    );
     let ran = strom(&broker.address, "trash purge orders --yes", "").await;
     assert_eq!(broker.count(ApiKey::DescribeTrash), 4, "{}", ran.err);
     assert!(

@@ -185,8 +185,8 @@ fn select<'a>(
 }
 
 fn summary(entry: &TrashItem) -> String {
-    let (records, time) = (quantity(entry.records, "record"), rfc3339(entry.deleted_at));
-    format!("{} ({records}, {} at {time})", entry.id, entry.reason)
+    let (offsets, time) = (quantity(entry.records, "offset"), rfc3339(entry.deleted_at));
+    format!("{} ({offsets}, {} at {time})", entry.id, entry.reason)
 }
 
 fn is_pending(group: &TrashItemGroup) -> bool {

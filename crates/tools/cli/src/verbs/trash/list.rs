@@ -13,7 +13,7 @@ const TITLES: &[&str] = &[
     "ENTRY",
     "REASON",
     "DELETED",
-    "RECORDS",
+    "OFFSETS",
     "SIZE",
     "TIME-LEFT",
     "COMPLETE",

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use strom_types::quantity;
 use tokio::time::sleep;
 
 use crate::args::TimeSpan;
@@ -93,22 +92,17 @@ impl View for PurgeReport {
 pub(super) async fn run(args: &PurgeArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
     let topic = args.topic.as_deref();
     let entries = describe_trash(client, topic).await?.entries;
-    let records = entries
-        .iter()
-        .map(|entry| entry.records)
-        .fold(0, u64::saturating_add);
     let bytes = entries
         .iter()
         .map(|entry| entry.bytes)
         .fold(0, u64::saturating_add);
     let plan = format!(
-        "to purge from the trash: {} ({}, {})",
+        "to purge from the trash: {} ({})",
         if args.all {
             "all topics"
         } else {
             topic.unwrap_or_default()
         },
-        quantity(records, "record"),
         human_bytes(bytes)
     );
     output.confirm(&plan, args.yes)?;

@@ -61,7 +61,7 @@ function entries(page, all) {
   const columns = [
     { title: "Topic", class: "main", cell: (entry) => name(entry.topic) },
     { title: "Contents", class: "wraps", cell: contents },
-    { title: "Records", number: true, minor: true, cell: (entry) => count(entry.records) },
+    { title: "Offsets", number: true, minor: true, cell: (entry) => count(entry.records) },
     { title: "Size", number: true, minor: true, cell: (entry) => bytes(entry.bytes) },
     { title: "Deleted", minor: true, cell: deletedAt },
     { title: "Time left", number: true, minor: true, cell: (entry) => duration(entry.remaining_ms) },
@@ -114,7 +114,7 @@ function restoreForm(page, entry) {
   return form(
     { class: "narrow" },
     restore,
-    h("p", {}, `${reasonOf(entry)}: ${plural(entry.records, "record")}, in the trash since ${deletedAt(entry)}.`),
+    h("p", {}, `${reasonOf(entry)}: ${plural(entry.records, "offset")}, in the trash since ${deletedAt(entry)}.`),
     warning("Records may be missing", entry.losses),
     textField(page, "name", "Name of the new topic", {
       initial,
