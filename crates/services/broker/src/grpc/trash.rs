@@ -21,8 +21,8 @@ use tonic::Status;
 const METADATA_WAIT_MAX: Duration = Duration::from_secs(10);
 /// A large trash on a slow disk must still be listed before the gateway gives up.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(3);
-/// Together below gRPC's default limit of 4 MiB.
-const COPIES_BYTES_MAX: usize = 3 << 20;
+/// Enough for 100,000 copies with the longest names. Gateways accept replies of 64 MiB.
+const COPIES_BYTES_MAX: usize = 48 << 20;
 const GROUPS_BYTES_MAX: usize = 512 << 10;
 const PROBLEMS_MAX: usize = 20;
 
@@ -219,7 +219,7 @@ fn limit_size(reply: &mut v1::ListTrashReply) {
     if truncate_to(&mut reply.copies, COPIES_BYTES_MAX) {
         reply
             .problems
-            .push("the trash has too many entries for one list. Name a topic".to_owned());
+            .push("the trash has too many entries for one list, so the smallest are left out. List one topic at a time".to_owned());
     }
     if truncate_to(&mut reply.groups, GROUPS_BYTES_MAX) {
         reply
@@ -245,6 +245,31 @@ mod tests {
     use super::*;
 
     #[test]
+    fn ten_copies_for_each_of_10_000_partitions_are_listed() {
+        let copy = v1::TrashCopy {
+            topic_id: vec![1_u8; 16].into(),
+            topic: "t".repeat(249),
+            source: Some(v1::TrashSource {
+                entry_id: u64::MAX,
+                start_offset: i64::MAX,
+                end_offset: i64::MAX,
+                ..Default::default()
+            }),
+            deleted_end_offset: i64::MAX,
+            original_start_offset: i64::MAX,
+            bytes: u64::MAX,
+            restored_bytes: u64::MAX,
+            deleted_ms: i64::MAX,
+            remaining_ms: u64::MAX,
+            ..Default::default()
+        };
+        let mut reply = v1::ListTrashReply::default();
+        reply.copies.resize(100_000, copy);
+        limit_size(&mut reply);
+        assert_eq!((reply.copies.len(), reply.problems.len()), (100_000, 0));
+    }
+
+    #[test]
     fn a_shortened_list_keeps_deleted_topics_and_reports_a_problem() {
         let copy = |reason: Reason| v1::TrashCopy {
             topic: "t".repeat(249),
@@ -252,10 +277,10 @@ mod tests {
             ..Default::default()
         };
         let mut reply = v1::ListTrashReply::default();
-        reply.copies.resize(20_000, copy(Reason::Moved));
+        reply.copies.resize(200_000, copy(Reason::Moved));
         reply.copies.push(copy(Reason::TopicDeleted));
         limit_size(&mut reply);
-        assert!(reply.encoded_len() < 4 << 20);
+        assert!(reply.encoded_len() < 64 << 20);
         assert_eq!(reply.copies[0].reason(), Reason::TopicDeleted);
         assert_eq!(reply.problems.len(), 1);
     }

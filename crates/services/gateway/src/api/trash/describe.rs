@@ -81,7 +81,7 @@ async fn describe(call: &Call, request: &DescribeTrashRequest) -> Result<Describ
         if items >= ITEMS_MAX {
             response
                 .problems
-                .push("there are too many entries to list them all".into());
+                .push("there are too many entries to list them all. List one topic at a time".into());
             break;
         }
         let entry = entry(&survey, &layers, &deletion);
