@@ -88,3 +88,20 @@ fn a_truncated_tail_that_is_not_kept_counts_as_evicted() {
     log.truncate_to(20).unwrap();
     assert!(listed(&dir).is_empty() && dir.trash().evicted_early_bytes() > 0);
 }
+
+#[test]
+fn entries_still_expire_after_a_downgrade() {
+    let (_, dir, _) = filled();
+    let disposal = Disposal {
+        retention_ms: 1,
+        ..DELETED
+    };
+    dir.trash_logs(&[(id(0), disposal)]).unwrap();
+    wait_until("the deadline has passed", || dir.trash().entries()[0].1 == 0);
+    dir.trash().follow(TrashPolicy {
+        is_enabled: false,
+        ..policy(None)
+    });
+    dir.housekeep().unwrap();
+    assert_eq!((listed(&dir).len(), dir.trash().bytes()), (0, 0));
+}

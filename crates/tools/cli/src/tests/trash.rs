@@ -195,3 +195,31 @@ async fn a_repeated_restore_continues_with_its_entry_and_names_a_missing_coordin
     .await;
     assert!(ran.out.contains("coordinator is not available"), "{}", ran.err);
 }
+
+#[tokio::test]
+async fn a_downgrade_warns_if_it_ends_the_trash() {
+    for level in [9, 10] {
+        let broker = FakeBroker::start(move |call| match call.key {
+            ApiKey::ApiVersions => {
+                let mut versions = api_versions();
+                versions.finalized_features[0].max_version_level = level;
+                call.reply(&versions)
+            }
+            ApiKey::UpdateFeatures => call.reply(&UpdateFeaturesResponse::default()),
+            _ => answer(call),
+        })
+        .await;
+        let ran = strom(
+            &broker.address,
+            "features downgrade --feature strom.version=8 --dry-run",
+            "",
+        )
+        .await;
+        assert_eq!(
+            ran.err.contains("strom trash purge --all"),
+            level == 10,
+            "{}",
+            ran.err
+        );
+    }
+}

@@ -25,6 +25,13 @@ pub(super) const STROM_VERSION: &str = "strom.version";
 /// From this level on, the nodes' files vote on the cluster settings.
 const CLUSTER_SETTINGS_LEVEL: i16 = 10;
 
+const TRASH_LEVEL: i16 = 10;
+const TRASH_WARNING: &str = "\
+Below level 10, the trash cannot be listed, restored or purged:
+  Deleted topics lose their configs, their committed offsets and their tiered records.
+  Other records stay until their deadlines. To erase them, first run: strom trash purge --all
+  Stopped brokers will not apply earlier purges. Start them first.";
+
 /// Kafka's codes for the type of a change.
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
@@ -226,7 +233,10 @@ struct LevelChange {
 
 impl LevelChange {
     async fn run(&self, client: &Client, dry_run: bool, yes: bool, output: &mut Output) -> Result<(), Error> {
-        let warning = self.settings_warning(client).await?;
+        let warning = match self.ends_trash(client).await? {
+            true => Some(TRASH_WARNING.to_owned()),
+            false => self.settings_warning(client).await?,
+        };
         if output.is_attended() && !dry_run && !yes {
             self.send(client, true).await?;
             let mut plan = vec![self.plan(&describe(client).await?)];
@@ -242,6 +252,17 @@ impl LevelChange {
             outcomes.add(&level.name, &format!("{done} {}", level.level), Ok(()));
         }
         outcomes.finish(output)
+    }
+
+    async fn ends_trash(&self, client: &Client) -> Result<bool, KafkaError> {
+        let mut levels = self.levels.iter();
+        if self.upgrade_type == UPGRADE
+            || !levels.any(|new| new.name == STROM_VERSION && new.level < TRASH_LEVEL)
+        {
+            return Ok(false);
+        }
+        let mut features = describe(client).await?.features.into_iter();
+        Ok(features.any(|old| old.name == STROM_VERSION && old.finalized >= Some(TRASH_LEVEL)))
     }
 
     /// Names the values in force that this change can affect.
