@@ -13,6 +13,7 @@ from typing import Any
 
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 MIB = 1 << 20
+TRASH_LEVEL = 10
 CREATE_TIMEOUT = "3m"
 # Kafka rejects a request that causes more than 10,000 metadata records.
 REQUEST_PARTITIONS_MAX = 5_000
@@ -69,6 +70,7 @@ class Target:
         self.compilers: list[pathlib.Path] = []
         # Such a cluster runs only the cases with `both_forms`.
         self.has_gateways_in_brokers = False
+        self.has_trash = False
         self.idle_partitions = 0
         self.topics = 0
         self.resident_at_start = self.resident()
@@ -121,9 +123,17 @@ class Clients:
         time.sleep(1)
         return topic
 
-    def delete(self, target: Target, topic: str) -> None:
-        self.strom(target, "topic", "delete", topic, "--yes")
+    def delete(self, target: Target, *topics: str) -> None:
+        """Also purges the topics, so that all servers free the files now, and not during a later measurement."""
+        for topic in topics:
+            self.strom(target, "topic", "delete", topic, "--yes")
+        for topic in topics if target.has_trash else ():
+            self.strom(target, "trash", "purge", topic, "--yes")
         self.files_deleted_at = time.monotonic() + DELETE_DELAY_SECONDS
+
+    def has_trash(self, target: Target) -> bool:
+        levels = {feature["name"]: feature["finalized"] for feature in self.strom(target, "features", "describe")["features"]}
+        return int(levels.get("strom.version") or 0) >= TRASH_LEVEL
 
     def settle(self) -> None:
         """Waits until the work of earlier measurements has ended, on all servers: deletions, write-back and Java's compiler."""

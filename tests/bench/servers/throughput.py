@@ -101,10 +101,9 @@ class Throughput:
         in_page_cache = self._filled_topic(target, self.records, LARGE)
         with ThreadPoolExecutor() as threads:
             figures = threads.submit(self._acknowledgements, target, topic)
-            # Strom frees the files at once, and Kafka a second later. Both must do so during the measurement.
+            # Strom frees the files with the purge, and Kafka a second later. Both must do so during the measurement.
             time.sleep(1)
-            self.clients.delete(target, on_disk)
-            self.clients.delete(target, in_page_cache)
+            self.clients.delete(target, on_disk, in_page_cache)
         return figures.result()
 
     @staticmethod
