@@ -21,8 +21,8 @@ const NO_COORDINATOR: &str = "A group coordinator is not available. Its groups g
 const LIST_HINT: &str = "`strom trash list` shows what can be restored";
 const STALLED: &str = "the brokers keep trying, and their logs name the cause; each partition needs the broker that has its \
                        records, so start all brokers; its disk needs room for a segment; \
-                       if records are damaged, repeat `strom trash restore` with \
-                       --allow-missing; keep the new topic, because the trash may have evicted what was copied";
+                       if records are damaged, keep the new topic and restore again with --to, which prefers other \
+                       brokers' copies; to accept the loss, repeat this command with --allow-missing";
 
 #[derive(Serialize)]
 struct RestoredEntry {
