@@ -57,6 +57,8 @@ pub struct PartitionTrash {
     pub tiered_start: Option<Offset>,
     /// The object store may have more than `bucket`.
     pub is_bucket_unknown: bool,
+    /// See [`EvictedCut`](crate::eviction::EvictedCut).
+    pub has_evicted_cut: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -199,9 +201,16 @@ impl PartitionTrash {
 
     fn continued_copy(&self, history: &LogHistory<'_>, reason: Reason) -> Option<v1::TrashCopy> {
         let range = self.bucket_range(reason);
+        // A tiered partition also cuts off the records that the bucket keeps.
+        let is_evicted = self.has_evicted_cut
+            && reason == Reason::StartAdvanced
+            && range.is_none()
+            && self.tiered_start.is_none();
         let mut copy = self
             .deleted_on_disks(history, reason)
-            .or_else(|| range.map(bucket_copy))?;
+            .or_else(|| range.map(bucket_copy))
+            .or_else(|| history.start().filter(|_| is_evicted).map(empty_cut))?;
+        copy.has_gaps |= is_evicted;
         // Holes separate the ranges.
         let ranges = || self.bucket.iter().filter(|range| range.reason == reason);
         if ranges().any(|range| history.lacks(range.offsets.clone())) {
@@ -274,6 +283,21 @@ fn entry_copy(held: &DirectoryEntry) -> v1::TrashCopy {
         deleted_ms: entry.deleted_at.0,
         remaining_ms: held.remaining_ms,
         has_gaps: entry.lacks_segments,
+        ..Default::default()
+    }
+}
+
+fn empty_cut(log_start: Offset) -> v1::TrashCopy {
+    v1::TrashCopy {
+        reason: Reason::StartAdvanced.into(),
+        source: Some(v1::TrashSource {
+            start_offset: log_start,
+            end_offset: log_start,
+            ..Default::default()
+        }),
+        deleted_end_offset: log_start,
+        original_start_offset: log_start,
+        remaining_ms: u64::MAX,
         ..Default::default()
     }
 }

@@ -76,6 +76,13 @@ pub fn source_of(copy: &TrashCopy) -> v1::TrashSource {
     copy.source.unwrap_or_default()
 }
 
+/// Whether the copy only shows that its deleted records were evicted.
+fn is_evicted(copy: &TrashCopy) -> bool {
+    copy.reason() == Reason::StartAdvanced
+        && copy.has_gaps
+        && copy.deleted_end_offset <= source_of(copy).start_offset
+}
+
 /// The word that users see.
 pub fn reason_name(reason: Reason) -> &'static str {
     match reason {
@@ -149,6 +156,7 @@ impl TrashInventory {
             };
             groups.entry((topic, reason)).or_default().push(copy);
         }
+        groups.retain(|_, copies| !copies.iter().copied().all(is_evicted));
         // Otherwise, an older topic with the name would be the default while a broker is stopped.
         for (topic, layout) in &self.topics {
             let mut replicas = layout.partitions.iter().flat_map(|partition| &partition.replicas);

@@ -113,6 +113,21 @@ pub struct Eviction {
     pub is_early: bool,
 }
 
+/// A cut at the start that was evicted early, and has left no later cut to show that.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct EvictedCut {
+    pub partition: TopicIdPartition,
+    pub entry: EntryId,
+    /// The uptime at which it would have expired.
+    pub deadline_ms: u64,
+}
+
+impl EvictedCut {
+    pub fn has_expired(&self, goal: &EvictionGoal) -> bool {
+        !goal.is_paused && goal.uptime_ms.is_some_and(|now| now >= self.deadline_ms)
+    }
+}
+
 /// What has to leave the trash.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EvictionGoal {
@@ -278,6 +293,19 @@ impl TrashContents {
                 self.get(*id)
                     .is_some_and(|next| next.entry.reason == evicted.reason)
             })
+    }
+
+    /// Only for cuts at the start, because a restore notices missing originals by counting the records.
+    pub fn last_cut_taken_by(&self, eviction: &Eviction) -> Option<EvictedCut> {
+        let entry = &self.get(eviction.entry)?.entry;
+        let is_last = eviction.is_early
+            && entry.reason == Reason::StartAdvanced
+            && self.left_incomplete_by(eviction).is_none();
+        is_last.then_some(EvictedCut {
+            partition: entry.partition,
+            entry: entry.id,
+            deadline_ms: entry.deleted_uptime_ms.saturating_add(entry.retention_ms),
+        })
     }
 
     /// How many entries must go, because there are too many or the file system lacks inodes.

@@ -5,6 +5,7 @@
 
 mod defaults;
 pub(crate) mod destruction;
+mod evicted_cuts;
 mod eviction;
 mod intake;
 mod names;
@@ -22,7 +23,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use strom_locks::Mutex;
-use strom_trash::eviction::TrashContents;
+use strom_trash::eviction::{EvictedCut, TrashContents};
 use strom_trash::purges::Purges;
 use strom_trash::{EntryId, Reason, TrashEntry};
 use strom_types::{DirectoryIndex, Offset, TopicId, TopicIdPartition};
@@ -84,6 +85,7 @@ pub struct Trash {
 #[derive(Default)]
 struct TrashState {
     contents: TrashContents,
+    evicted_cuts: BTreeMap<TopicIdPartition, EvictedCut>,
     policy: Option<TrashPolicy>,
     /// The purges that this directory has seen, by id.
     purges: BTreeMap<u64, PurgeProgress>,
@@ -115,6 +117,8 @@ impl TrashState {
             .filter(|entry| found.is_dir && self.contents.get(entry.id).is_none());
         let purge = names::parse_purge(&found.name).filter(|(scope, _)| !self.purges.contains_key(&scope.id));
         let uptime_ms = names::parse_uptime(&found.name).filter(|_| self.stored_uptime_ms.is_none());
+        let cut = names::parse_evicted_cut(&found.name)
+            .filter(|cut| !self.evicted_cuts.contains_key(&cut.partition));
         if let Some(entry) = entry {
             self.next_id = self.next_id.max(entry.id.0);
             self.unmeasured.push(entry.id);
@@ -123,6 +127,9 @@ impl TrashState {
             self.next_id = self.next_id.max(scope.before.0);
             self.purges
                 .insert(scope.id, PurgeProgress::new(scope, Some(is_done)));
+        } else if let Some(cut) = cut {
+            self.next_id = self.next_id.max(cut.entry.0);
+            self.evicted_cuts.insert(cut.partition, cut);
         } else if uptime_ms.is_some() {
             self.stored_uptime_ms = uptime_ms;
         } else if !self.defaults.load(&found.name) {

@@ -357,3 +357,14 @@ fn a_log_that_has_returned_must_confirm_earlier_cuts() {
     trash.entries.pop();
     assert!(!copies(&trash)[0].may_mix_histories);
 }
+
+#[test]
+fn a_cut_that_was_evicted_whole_is_a_gap() {
+    let mut trash = trash(&[(Reason::StartAdvanced, 10..20)], Some(20..30));
+    trash.has_evicted_cut = true;
+    assert_eq!(extents(&trash), [(10, 20, 30, true)]);
+    trash.entries.clear();
+    assert_eq!(extents(&trash), [(20, 20, 30, true)]);
+    trash.tiered_start = Some(0);
+    assert!(extents(&trash).is_empty());
+}

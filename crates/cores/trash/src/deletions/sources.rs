@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strom_proto::v1::{TrashCopy, TrashSource, TrashedPartition};
 
-use super::{TopicLayout, restores_whole_topic, source_of};
+use super::{TopicLayout, is_evicted, restores_whole_topic, source_of};
 use crate::Reason;
 use crate::copies::continues_in_log;
 
@@ -154,6 +154,7 @@ fn best<'a>(
             layout.is_some_and(|layout| layout.tried_sources.contains(&(copy.partition, source.broker_id)));
         let turn = Reverse((load.get(&source.broker_id).copied(), source.broker_id));
         (
+            !is_evicted(copy),
             is_intact,
             is_complete,
             latest_end,

@@ -199,3 +199,20 @@ fn a_deleted_topic_gets_its_last_records_rather_than_expired_ones() {
     ];
     assert_eq!(brokers(&inventory(1, copies).deletions()[0]), [2]);
 }
+
+#[test]
+fn an_evicted_partition_is_a_loss_unless_another_replica_has_it() {
+    let mut trash = inventory(2, vec![copy(3, StartAdvanced, 0, 1, 5..5)]);
+    trash.copies[0].has_gaps = true;
+    assert!(trash.deletions().is_empty());
+    trash.copies.push(copy(3, StartAdvanced, 1, 1, 0..5));
+    assert_eq!(
+        trash.deletions()[0].sources.losses,
+        ["partition 0 lacks some records before offset 5"]
+    );
+    for broker in [3, 2] {
+        trash.copies.push(copy(3, StartAdvanced, 0, broker, 0..5));
+        assert_eq!(brokers(&trash.deletions()[0]), [broker, 1]);
+    }
+    assert!(trash.deletions()[0].sources.losses.is_empty());
+}

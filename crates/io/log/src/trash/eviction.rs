@@ -111,6 +111,9 @@ impl Trash {
                 self.state.lock().contents.set_log_end(partition, end);
             }
             self.schedule_check(now);
+            self.state
+                .lock()
+                .forget_evicted_cuts(|cut| cut.has_expired(&goal));
             if let Err(error) = self.remove_leftovers() {
                 tracing::warn!(path = %self.path.display(), %error, "cannot remove a file from the trash");
             }
@@ -156,7 +159,10 @@ impl Trash {
     /// Does nothing unless the stored uptime is older than `age_ms`. If it is lost, entries only stay longer.
     pub(crate) fn store_uptime(&self, age_ms: u64) {
         let (state, now) = (self.state.lock(), self.uptime_ms());
-        let (stored, count) = (state.stored_uptime_ms, state.contents.all().len());
+        let (stored, count) = (
+            state.stored_uptime_ms,
+            state.contents.all().len() + state.evicted_cuts.len(),
+        );
         drop(state);
         if count > 0
             && now.saturating_sub(stored.unwrap_or(0)) > age_ms
@@ -181,6 +187,7 @@ impl Trash {
             // A restore may have begun meanwhile.
             if goal.ignores_pins || !self.state.lock().contents.is_pinned(eviction) {
                 let rest = self.state.lock().contents.left_incomplete_by(eviction);
+                self.remember_cut(eviction);
                 let bytes = self.carry_out(eviction);
                 if let Some((id, folder)) = rest.and_then(|id| Some((id, self.folder_of(id)?))) {
                     self.record_eviction(id);

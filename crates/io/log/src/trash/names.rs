@@ -3,6 +3,7 @@
 
 use std::str::{FromStr, Split};
 
+use strom_trash::eviction::EvictedCut;
 use strom_trash::purges::PurgeScope;
 use strom_trash::{EntryId, Reason, TrashEntry};
 use strom_types::{LeaderEpoch, TopicId, WallMs};
@@ -72,6 +73,23 @@ pub(super) fn parse_entry(name: &str) -> Option<TrashEntry> {
     };
     let is_valid = (1..u64::MAX / 2).contains(&id.0) && (0..=parsed.offsets.end).contains(&original_start);
     (is_valid && entry(&parsed) == name).then_some(parsed)
+}
+
+pub(super) fn evicted_cut(cut: &EvictedCut) -> String {
+    with_crc(&format!(
+        "evicted.{}.{}.{}",
+        cut.partition, cut.entry.0, cut.deadline_ms
+    ))
+}
+
+pub(super) fn parse_evicted_cut(name: &str) -> Option<EvictedCut> {
+    let fields = &mut fields(name, "evicted")?;
+    let cut = EvictedCut {
+        partition: next(fields)?,
+        entry: EntryId(next(fields)?),
+        deadline_ms: next(fields)?,
+    };
+    (cut.entry.0 < u64::MAX / 2 && evicted_cut(&cut) == name).then_some(cut)
 }
 
 pub(super) fn purge(scope: &PurgeScope, is_done: bool) -> String {

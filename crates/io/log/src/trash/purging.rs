@@ -175,6 +175,11 @@ impl Trash {
         for id in known {
             self.remove_entry(id);
         }
+        self.state.lock().forget_evicted_cuts(|cut| {
+            scopes
+                .covering(cut.partition.topic_id)
+                .any(|scope| cut.entry < scope.before)
+        });
         for found in list_if_exists(&*self.storage, &self.path)? {
             if found.is_dir && names::parse_entry(&found.name).as_ref().is_some_and(is_purged) {
                 destroy_dir(&*self.storage, &self.path.join(found.name))?;

@@ -105,3 +105,21 @@ fn entries_still_expire_after_a_downgrade() {
     dir.housekeep().unwrap();
     assert_eq!((listed(&dir).len(), dir.trash().bytes()), (0, 0));
 }
+
+#[test]
+fn an_evicted_cut_is_remembered_across_a_restart_until_a_purge() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    fill(&dir, 0).set_log_start_offset(12).unwrap();
+    dir.housekeep().unwrap();
+    disk.set_capacity(disk.used_bytes() + 3_000);
+    dir.set_disk_reserve(10_000);
+    dir.housekeep().unwrap();
+    assert!(listed(&dir).is_empty());
+    disk.set_capacity(1 << 20);
+    let (dir, _) = on(&disk.after_kill(), manual());
+    assert_eq!(dir.trash().evicted_cuts(), [id(0)]);
+    dir.trash().follow(purge(false, 12));
+    complete_purges(&dir);
+    assert!(dir.trash().evicted_cuts().is_empty());
+}

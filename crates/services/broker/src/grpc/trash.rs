@@ -76,22 +76,7 @@ fn list_copies(
     reply.problems.extend(remote.problems);
     reply.purge_obstacles.extend(unpurged_logs(broker, image, topic));
     reply.purge_obstacles.extend(remote.purge_obstacles);
-    let mut partitions: BTreeMap<TopicIdPartition, PartitionTrash> = BTreeMap::new();
-    let dirs = broker.dirs().all().iter().enumerate();
-    let deadline = Instant::now() + CHECK_TIME_MAX;
-    for (dir, log_dir) in dirs.filter(|(_, log_dir)| log_dir.failure().is_none()) {
-        log_dir.trash().check_segments(topic, deadline);
-        for (entry, remaining_ms) in log_dir.trash().entries() {
-            if topic.is_none_or(|name| *name == *entry.topic) {
-                let trash = partitions.entry(entry.partition).or_default();
-                trash.entries.push(DirectoryEntry {
-                    dir,
-                    entry,
-                    remaining_ms,
-                });
-            }
-        }
-    }
+    let mut partitions = on_disks(broker, image, topic);
     for range in remote.ranges {
         partitions
             .entry(range.partition)
@@ -111,7 +96,8 @@ fn list_copies(
         let Some(name) = topic_name(image, key.topic_id, &trash) else {
             continue;
         };
-        let needs_log = !trash.bucket.is_empty()
+        let needs_log = trash.has_evicted_cut
+            || !trash.bucket.is_empty()
             || trash
                 .entries
                 .iter()
@@ -129,6 +115,36 @@ fn list_copies(
         reply.copies.extend(trash.copies(broker.id(), key, &name));
     }
     reply
+}
+
+fn on_disks(
+    broker: &Broker,
+    image: &Image,
+    topic: Option<&str>,
+) -> BTreeMap<TopicIdPartition, PartitionTrash> {
+    let mut partitions: BTreeMap<TopicIdPartition, PartitionTrash> = BTreeMap::new();
+    let dirs = broker.dirs().all().iter().enumerate();
+    let deadline = Instant::now() + CHECK_TIME_MAX;
+    for (dir, log_dir) in dirs.filter(|(_, log_dir)| log_dir.failure().is_none()) {
+        log_dir.trash().check_segments(topic, deadline);
+        for (entry, remaining_ms) in log_dir.trash().entries() {
+            if topic.is_none_or(|name| *name == *entry.topic) {
+                let trash = partitions.entry(entry.partition).or_default();
+                trash.entries.push(DirectoryEntry {
+                    dir,
+                    entry,
+                    remaining_ms,
+                });
+            }
+        }
+        for key in log_dir.trash().evicted_cuts() {
+            let name = topic_name(image, key.topic_id, &PartitionTrash::default());
+            if topic.is_none() || topic == name.as_deref() {
+                partitions.entry(key).or_default().has_evicted_cut = true;
+            }
+        }
+    }
+    partitions
 }
 
 fn describe_dirs(broker: &Broker, remote_purges: Vec<u64>) -> v1::ListTrashReply {
