@@ -4,7 +4,7 @@ use bytes::Bytes;
 use strom_types::{DirectoryIndex, LeaderEpoch, Offset, WallMs};
 
 /// The default of [`LogDirConfig::disk_reserve_bytes`]. On a small disk, at most a tenth of the disk is reserved.
-const DISK_RESERVE_DEFAULT: u64 = 256 << 20;
+pub(crate) const DISK_RESERVE_DEFAULT: u64 = 256 << 20;
 const SMALL_DISK_SHARE: u64 = 10;
 
 /// Number of bytes to keep free on a disk of `total` bytes.

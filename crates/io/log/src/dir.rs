@@ -14,6 +14,7 @@ mod purging;
 mod removal;
 mod retention;
 mod scrubber;
+mod starting_room;
 mod sync_policy;
 mod threads;
 mod trashing;
@@ -48,6 +49,7 @@ use writer::Writer;
 pub use damaged_logs::{DamagedLogFiles, SetAsideLog};
 pub use metadata_file::{MetadataFile, MetadataFrame};
 pub use scrubber::{ScrubStep, Scrubber};
+pub use starting_room::{make_starting_room, make_starting_room_on};
 
 /// Number of locks that keep a log from being opened twice at once.
 const OPENING_STRIPES: usize = 32;

@@ -44,7 +44,10 @@ pub use config::{
     AppendInfo, FollowerAppend, LeaderAppend, LogConfig, LogDirConfig, ReadChunk, SyncMode, TailChunk,
     disk_reserve,
 };
-pub use dir::{DamagedLogFiles, LogDir, MetadataFile, MetadataFrame, ScrubStep, Scrubber, SetAsideLog};
+pub use dir::{
+    DamagedLogFiles, LogDir, MetadataFile, MetadataFrame, ScrubStep, Scrubber, SetAsideLog,
+    make_starting_room, make_starting_room_on,
+};
 pub use dirs::{LogDirs, MissingDir};
 pub use error::{AppendError, LogError, ReadError};
 pub use log::{

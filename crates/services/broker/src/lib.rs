@@ -21,4 +21,4 @@ pub use app::{App, Environment, SERVICES};
 pub use error::BrokerError;
 pub use recovery::BrokerRecovery;
 pub use strom_broker_core::config::BrokerConfig;
-pub use strom_log::MetadataFile;
+pub use strom_log::{MetadataFile, make_starting_room};

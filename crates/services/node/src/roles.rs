@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_broker::{BrokerConfig, BrokerRecovery};
+use strom_broker::{BrokerConfig, BrokerRecovery, make_starting_room};
 use strom_controller::{ControllerConfig, ControllerRecovery, MetadataLog};
 use strom_gateway::{GatewayConfig, KafkaListener, SchemaRegistryListener};
 use strom_grpc_client::{ControllerClient, LinkMonitor, Peers};
@@ -81,6 +81,9 @@ impl RoleStarter {
         schema_registry: Option<SchemaRegistryListener>,
         grpc: Option<GrpcListener>,
     ) -> Result<(), NodeError> {
+        for dir in self.config.broker.iter().flat_map(|broker| &broker.data_dirs) {
+            make_starting_room(dir);
+        }
         if let Some(listener) = grpc {
             self.serve_grpc(listener, &stages.grpc);
         }

@@ -28,7 +28,7 @@ use crate::partition_dirs::list_partitions;
 use crate::storage::{DiskStorage, Storage, StorageLock};
 use crate::wal;
 
-const LOCK_FILE: &str = ".lock";
+pub(super) const LOCK_FILE: &str = ".lock";
 const LOCK_RETRY: Duration = Duration::from_millis(20);
 
 impl LogDir {

@@ -60,6 +60,17 @@ impl Trash {
         }
     }
 
+    /// Evicts until the disk has this many free bytes, or the trash is empty.
+    pub(crate) fn make_room(&self, bytes: u64) -> io::Result<()> {
+        self.measure();
+        let goal = EvictionGoal {
+            bytes: bytes.saturating_sub(self.storage.available_bytes()?),
+            ..EvictionGoal::default()
+        };
+        self.evict(&goal);
+        Ok(())
+    }
+
     fn reclaim(&self) -> bool {
         self.measure();
         let bytes = (self.bytes() / 16).clamp(1, RECLAIM_BYTES);

@@ -123,3 +123,18 @@ fn an_evicted_cut_is_remembered_across_a_restart_until_a_purge() {
     complete_purges(&dir);
     assert!(dir.trash().evicted_cuts().is_empty());
 }
+
+#[test]
+fn a_full_disk_gets_room_to_start_unless_its_directory_is_in_use() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    fill(&dir, 0);
+    dir.trash_logs(&[(id(0), DELETED)]).unwrap();
+    for (disk, is_in_use) in [(disk.after_kill(), false), (disk.clone(), true)] {
+        for free in [1 << 20, 0] {
+            disk.set_capacity(disk.used_bytes() + free);
+            make_starting_room_on(Arc::new(disk.clone()), &root()).unwrap();
+            assert_eq!(grep(&disk, &root(), 0), is_in_use || free > 0);
+        }
+    }
+}
