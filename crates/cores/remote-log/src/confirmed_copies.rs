@@ -57,6 +57,11 @@ impl ConfirmedCopies {
         }
     }
 
+    /// No deletion follows the checks of the segments, so the next one needs new checks.
+    pub fn forget_segments(&mut self) {
+        (self.segments_end, self.verified_end) = (0, 0);
+    }
+
     /// Local copies must stay from this offset on. Other brokers confirm nothing until manifests have witnesses.
     pub fn deletable_end(&self, has_witness: bool) -> Offset {
         match has_witness {

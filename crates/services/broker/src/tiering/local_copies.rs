@@ -69,16 +69,19 @@ impl RemoteLogs {
             leader_epoch,
         };
         let deadline = Instant::now() + CONFIRMATION_MAX;
-        let end = sender.verified_end(end).await?;
         let confirm = async {
             let permit = self.inner.requests.acquire().await;
             sender.confirm_manifest().await?;
             Some(permit)
         };
-        let Ok(Some(_permit)) = timeout_at(deadline, confirm).await else {
+        let Ok(Some(permit)) = timeout_at(deadline, confirm).await else {
             forget_found_segments(&sender.partition);
             return None;
         };
+        // Reads of whole segments have their own limit, and must not delay the requests of other partitions.
+        let _permit = self.inner.storage.store.has_checksums().then_some(permit);
+        // The manifest comes first, because the wait for another broker can take days.
+        let end = sender.verified_end(end).await?;
         let deadline = deadline.min(Instant::now() + SEGMENTS_TIME_MAX);
         let lookups = async {
             sender.confirm_segments(end).await?;
@@ -97,7 +100,7 @@ impl RemoteLogs {
 fn forget_found_segments(partition: &Partition) {
     let remote = partition.remote();
     if let Some(leader_epoch) = remote.leader_epoch() {
-        remote.change(leader_epoch, |led| led.copies.segments_end = 0);
+        remote.change(leader_epoch, |led| led.copies.forget_segments());
     }
 }
 
@@ -130,6 +133,10 @@ impl RequestSender {
             is_known.then(|| led.log.segments_between(start, led.copies.unchecked_end))
         });
         let segments = segments.flatten().ok_or(RequestError::UnconfirmedLeadership)?;
+        if !self.logs.inner.storage.store.has_checksums() {
+            self.verify_followers_segments(segments, start).await;
+            return Ok(());
+        }
         for group in segments.rchunks(LOOKUPS_MAX) {
             self.confirm_sizes(group).await?;
             let found_start = group

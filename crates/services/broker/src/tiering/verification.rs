@@ -1,4 +1,4 @@
-//! Reads each segment once before its local copies are deleted, if the store has no checksums of its own.
+//! Reads each segment right before its local copies are deleted, if the store has no checksums of its own.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use strom_types::Offset;
 use tokio::time::timeout;
 use tracing::warn;
 
+use super::remote_log_changed;
 use super::requests::RequestSender;
 
 /// After this time, the reads continue in the background, for the next retention check.
@@ -21,46 +22,76 @@ impl RequestSender {
             return Some(end);
         }
         let (remote, start) = (self.partition.remote(), self.partition.log().log_start_offset());
-        let unverified = remote.change(self.leader_epoch, |led| {
-            let is_running = std::mem::replace(&mut led.copies.is_verifying, true);
-            (!is_running).then(|| led.log.segments_between(start.max(led.copies.verified_end), end))
+        let segments = remote.change(self.leader_epoch, |led| {
+            led.log.segments_between(start.max(led.copies.verified_end), end)
         })?;
-        if let Some(segments) = unverified {
-            let this = self.clone();
-            let task = tokio::spawn(async move {
-                tokio::select! {
-                    () = this.logs.inner.stopped.cancelled() => {}
-                    _ = this.verify(segments, end) => {}
-                }
-                this.partition
-                    .remote()
-                    .change(this.leader_epoch, |led| led.copies.is_verifying = false);
-            });
-            let _ = timeout(WAIT_MAX, task).await;
-        }
+        let this = self.clone();
+        let reads = async move {
+            for segment in segments {
+                this.verify(segment).await?;
+                this.record_verified(segment.end_offset)?;
+            }
+            this.record_verified(end)
+        };
+        self.read_in_background(reads).await;
         remote.change(self.leader_epoch, |led| led.copies.verified_end.min(end))
     }
 
-    async fn verify(&self, segments: Vec<RemoteSegment>, end: Offset) -> Option<()> {
-        let storage = &self.logs.inner.storage;
-        for segment in segments {
-            let _permit = storage.segment_reads.acquire().await;
-            let batches = SegmentBatches::new(storage.requests(), &self.folder(), segment);
-            if let Err(error) = batches.verify().await {
-                let (topic, partition) = (self.partition.topic(), self.partition.key().partition);
-                warn!(%topic, partition, %error, "cannot verify a segment in the object store, so its local copy stays");
-                if is_unreadable(&error) {
-                    self.logs.step(
-                        &self.partition,
-                        self.leader_epoch,
-                        Event::SegmentDamaged(segment.id),
-                    );
-                }
-                return None;
+    /// Reads the segments of the copies from `start` on that only followers have, newest first.
+    pub(super) async fn verify_followers_segments(&self, segments: Vec<RemoteSegment>, start: Offset) {
+        let this = self.clone();
+        let reads = async move {
+            for segment in segments.into_iter().rev() {
+                this.verify(segment).await?;
+                this.record_checked(segment.id.base_offset.max(start))?;
             }
-            self.record_verified(segment.end_offset)?;
+            this.record_checked(start)?;
+            remote_log_changed(&this.partition);
+            Some(())
+        };
+        self.read_in_background(reads).await;
+    }
+
+    /// Does nothing while earlier reads of the partition continue.
+    async fn read_in_background(&self, reads: impl Future<Output = Option<()>> + Send + 'static) {
+        let is_running = self.partition.remote().change(self.leader_epoch, |led| {
+            std::mem::replace(&mut led.copies.is_verifying, true)
+        });
+        if is_running != Some(false) {
+            return;
         }
-        self.record_verified(end)
+        let this = self.clone();
+        let task = tokio::spawn(async move {
+            tokio::select! {
+                () = this.logs.inner.stopped.cancelled() => {}
+                _ = reads => {}
+            }
+            this.partition
+                .remote()
+                .change(this.leader_epoch, |led| led.copies.is_verifying = false);
+        });
+        let _ = timeout(WAIT_MAX, task).await;
+    }
+
+    async fn verify(&self, segment: RemoteSegment) -> Option<()> {
+        let storage = &self.logs.inner.storage;
+        let _permit = storage.segment_reads.acquire().await;
+        let batches = SegmentBatches::new(storage.requests(), &self.folder(), segment);
+        let Err(error) = batches.verify().await else {
+            return Some(());
+        };
+        let (topic, partition) = (self.partition.topic(), self.partition.key().partition);
+        warn!(%topic, partition, %error, "cannot verify a segment in the object store, so its local copy stays");
+        if is_unreadable(&error) {
+            let event = Event::SegmentDamaged(segment.id);
+            self.logs.step(&self.partition, self.leader_epoch, event);
+        }
+        None
+    }
+
+    fn record_checked(&self, start: Offset) -> Option<()> {
+        let remote = self.partition.remote();
+        remote.change(self.leader_epoch, |led| led.copies.unchecked_end = start)
     }
 
     fn record_verified(&self, end: Offset) -> Option<()> {

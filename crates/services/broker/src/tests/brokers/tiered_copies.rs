@@ -4,7 +4,45 @@ use strom_object_store::{DeletionReason, ObjectStore};
 use strom_remote_log::PartitionFolder;
 
 use super::cluster::{CLUSTER, eventually, key, read_all};
-use super::tiered_storage::{delete_confirmed_copies, elect, remote_records, start, uploaded, write};
+use super::tiered_storage::{
+    StoreOutage, delete_confirmed_copies, elect, remote_records, start, uploaded, write,
+};
+
+/// The object keeps its size.
+async fn damage(store: &ObjectStore, name: &str) {
+    let mut content = store.get(name, u64::MAX).await.unwrap().to_vec();
+    content[4_096..8_192].fill(0);
+    store
+        .delete(vec![name.to_owned()], DeletionReason::Requested)
+        .await
+        .unwrap();
+    store.put(name, content.into()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_segment_is_read_again_if_the_deletion_of_its_local_copy_had_to_wait() {
+    let outage = StoreOutage::default();
+    let store = outage.store();
+    let cluster = start(
+        &store,
+        &[("local.retention.ms", "-1"), ("local.retention.bytes", "1048576")],
+    );
+    write(&cluster, 1, 35).await;
+    let (node, leader) = (cluster.node(1), cluster.partition(1, 0));
+    uploaded(&leader, 30).await;
+    let logs = node.remote_logs.clone().unwrap();
+    let now = node.context.expiry_clock().now();
+    logs.confirm_copies(vec![leader.clone()], now).await;
+    outage.set(true);
+    logs.confirm_copies(vec![leader.clone()], now).await;
+    outage.set(false);
+
+    let first = leader.remote().led(|log| log.segments()[0].id).unwrap();
+    damage(&store, &PartitionFolder::new(CLUSTER, key(0)).name(first.into())).await;
+    logs.confirm_copies(vec![leader.clone()], now).await;
+    delete_confirmed_copies(&cluster, 1);
+    assert_eq!(leader.log().log_start_offset(), 0);
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_or_damaged_segment_is_uploaded_again_before_its_local_copy_is_deleted() {
@@ -70,7 +108,8 @@ async fn a_new_replica_copies_the_records_of_a_missing_segment() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_keep_the_records_that_their_leader_has_skipped_until_it_finds_their_segments() {
-    for is_lost in [false, true] {
+    for fault in ["none", "missing", "zeros"] {
+        let is_lost = fault != "none";
         let store = ObjectStore::in_memory();
         let cluster = start(&store, &[("local.retention.ms", "-1")]);
         write(&cluster, 1, 35).await;
@@ -102,7 +141,11 @@ async fn followers_keep_the_records_that_their_leader_has_skipped_until_it_finds
         if is_lost {
             let lost = leader.remote().led(|log| log.segments()[1].id).unwrap();
             let name = PartitionFolder::new(CLUSTER, key(0)).name(lost.into());
-            store.delete(vec![name], DeletionReason::Requested).await.unwrap();
+            if fault == "zeros" {
+                damage(&store, &name).await;
+            } else {
+                store.delete(vec![name], DeletionReason::Requested).await.unwrap();
+            }
         }
         let logs = node.remote_logs.clone().unwrap();
         logs.confirm_copies(vec![leader.clone()], node.context.expiry_clock().now())
