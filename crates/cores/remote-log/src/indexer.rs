@@ -142,6 +142,12 @@ impl SegmentIndexer {
         Ok(())
     }
 
+    /// Whether the records so far can be all those of `segment`. The object of another segment has valid CRCs, too.
+    pub fn matches(&self, segment: &RemoteSegment) -> bool {
+        let has_offsets = segment.has_gaps || self.next_offset >= segment.end_offset;
+        has_offsets && [NO_TIMESTAMP, segment.newest_ms].contains(&self.newest_ms)
+    }
+
     /// The size of the records so far.
     pub fn records_len(&self) -> u64 {
         self.position

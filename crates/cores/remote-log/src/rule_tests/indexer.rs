@@ -35,6 +35,19 @@ fn indexer(base_offset: Offset, end_offset: Offset) -> SegmentIndexer {
 }
 
 #[test]
+fn intact_records_of_another_segment_do_not_match() {
+    let read = |timestamps: &[i64]| {
+        let mut indexer = indexer(10, 12);
+        indexer.push(&batch(10, 1, timestamps, 10)).unwrap();
+        indexer
+    };
+    let (_, uploaded) = read(&[500, 700]).finish(SegmentState::default()).unwrap();
+    assert!(read(&[500, 700]).matches(&uploaded.segment));
+    assert!(!read(&[500, 701]).matches(&uploaded.segment));
+    assert!(!read(&[700]).matches(&uploaded.segment));
+}
+
+#[test]
 fn a_reader_finds_records_with_the_footer() {
     let mut indexer = indexer(10, 16);
     let batches = [

@@ -73,7 +73,10 @@ impl SegmentBatches {
     pub async fn verify(mut self) -> Result<(), Error> {
         self.footer().await?;
         while self.next_batches().await?.is_some() {}
-        Ok(())
+        match self.checked.matches(&self.segment) {
+            true => Ok(()),
+            false => Err(self.damaged(&"its records are not those that the manifest describes")),
+        }
     }
 
     fn damaged(&self, cause: &dyn Display) -> Error {
