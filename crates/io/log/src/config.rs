@@ -49,6 +49,8 @@ pub struct LogDirConfig {
     pub page_cache_bytes_max: u64,
     /// Whether logs [lend](crate::LendingLog::lend) ranges of their files, and assume that the last process did.
     pub lends_ranges: bool,
+    /// Until `Trash::confirm_pins`, the trash evicts only to keep writes from failing.
+    pub awaits_trash_pins: bool,
     /// Limit for idle segment files that stay open, for all logs together.
     pub open_files_idle_max: usize,
     /// Limit for open segment files. When it is reached, work that opens more waits for a sync, after which some are
@@ -87,6 +89,7 @@ impl Default for LogDirConfig {
             tail_cache_ms_max: 2_000,
             page_cache_bytes_max: 1 << 30,
             lends_ranges: false,
+            awaits_trash_pins: false,
             open_files_idle_max: (open_files_max / 2).min(OPEN_FILES_IDLE_MAX),
             open_files_max,
             checkpoint_interval_ms: 10_000,

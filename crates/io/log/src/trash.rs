@@ -79,6 +79,7 @@ pub struct Trash {
     bytes: AtomicU64,
     evicted_early_bytes: AtomicU64,
     lacks_room: AtomicBool,
+    has_all_pins: AtomicBool,
     is_stopped: AtomicBool,
 }
 
@@ -164,6 +165,7 @@ impl Trash {
             bytes: AtomicU64::new(0),
             evicted_early_bytes: AtomicU64::new(0),
             lacks_room: AtomicBool::new(false),
+            has_all_pins: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
         }
     }
@@ -273,6 +275,11 @@ impl Trash {
             partition,
             number: state.next_pin,
         }
+    }
+
+    /// Called once the restores of earlier processes have their pins again.
+    pub fn confirm_pins(&self) {
+        self.has_all_pins.store(true, Ordering::Release);
     }
 
     /// What happens to a stray or damaged log that is released now.

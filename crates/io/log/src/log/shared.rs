@@ -174,6 +174,9 @@ impl DirShared {
         let files = Arc::new(OpenFiles::new(config.open_files_idle_max, config.open_files_max));
         let of_trash = Arc::new(RetryingStorage::new(storage.clone(), files.clone(), None));
         let trash = Arc::new(Trash::open(of_trash, &path, found.index));
+        if !config.awaits_trash_pins {
+            trash.confirm_pins();
+        }
         let reserve = disk_reserve(
             config.disk_reserve_bytes,
             storage.total_bytes().unwrap_or(u64::MAX),

@@ -91,6 +91,8 @@ impl Trash {
     /// One round of the background work. `log_end` is called without a lock.
     pub(crate) fn maintain(&self, reserve: u64, log_end: &dyn Fn(TopicIdPartition) -> Option<Offset>) {
         self.measure();
+        // Until then, a restore may need any entry.
+        let has_all_pins = self.has_all_pins.load(Ordering::Acquire);
         let now = self.uptime_ms();
         let (policy, count, is_due) = {
             let state = self.state.lock();
@@ -116,7 +118,7 @@ impl Trash {
             entries: if count > 0 { self.surplus_entries() } else { 0 },
             ignores_pins: false,
         };
-        if is_due || goal.bytes > 0 || goal.entries > 0 {
+        if has_all_pins && (is_due || goal.bytes > 0 || goal.entries > 0) {
             let partitions = self.state.lock().contents.partitions();
             for (partition, end) in partitions.into_iter().filter_map(|id| Some((id, log_end(id)?))) {
                 self.state.lock().contents.set_log_end(partition, end);
@@ -133,7 +135,7 @@ impl Trash {
         }
         // Appends count pinned segments as free. Other processes on the disk rely on the reserve.
         if self.bytes() > 0
-            && self.free_bytes() == 0
+            && (!has_all_pins || self.free_bytes() == 0)
             && self
                 .space(reserve)
                 .is_ok_and(|space| space.available < reserve / 2)

@@ -138,3 +138,22 @@ fn a_full_disk_gets_room_to_start_unless_its_directory_is_in_use() {
         }
     }
 }
+
+#[test]
+fn a_tight_disk_keeps_its_entries_until_the_pins_are_known() {
+    let disk = FaultStorage::default();
+    let awaiting = LogDirConfig {
+        awaits_trash_pins: true,
+        ..manual()
+    };
+    let (dir, _) = on(&disk, awaiting);
+    fill(&dir, 0);
+    dir.trash_logs(&[(id(0), DELETED)]).unwrap();
+    disk.set_capacity(disk.used_bytes() + 100_000);
+    dir.set_disk_reserve(100_000);
+    dir.housekeep().unwrap();
+    assert_eq!(listed(&dir), [(Reason::TopicDeleted, 0..22)]);
+    dir.trash().confirm_pins();
+    dir.housekeep().unwrap();
+    assert!(listed(&dir).is_empty());
+}

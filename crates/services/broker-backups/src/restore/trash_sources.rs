@@ -119,7 +119,14 @@ impl SourcePins {
     pub(super) async fn follow_metadata(&self, broker: &Broker) {
         let mut applied = broker.applied().subscribe();
         loop {
+            // Older metadata may lack a restore.
+            let is_current = broker.epoch().is_registered_by(*applied.borrow());
             self.update(broker);
+            if is_current {
+                for dir in broker.dirs().all() {
+                    dir.trash().confirm_pins();
+                }
+            }
             if applied.changed().await.is_err() {
                 return;
             }

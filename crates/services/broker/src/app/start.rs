@@ -287,6 +287,7 @@ fn log_dir_config(config: &BrokerConfig) -> LogDirConfig {
         tail_cache_bytes_max: config.tail_cache_bytes_max,
         page_cache_bytes_max: config.page_cache_bytes_max,
         lends_ranges: config.has_local_gateway,
+        awaits_trash_pins: true,
         open_files_idle_max: defaults.open_files_idle_max / dirs,
         open_files_max: defaults.open_files_max / dirs,
         ..defaults
