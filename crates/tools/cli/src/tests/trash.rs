@@ -223,3 +223,26 @@ async fn a_downgrade_warns_if_it_ends_the_trash() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_restore_of_expired_records_counts_the_partitions_in_the_trash() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::DescribeTrash => {
+            let mut listing = listing();
+            listing.entries[0].reason = "expired".into();
+            listing.entries[0].partitions.push(Default::default());
+            call.reply(&listing)
+        }
+        ApiKey::CreateTopics => call.reply(&CreateTopicsResponse {
+            topics: vec![CreatableTopicResult {
+                num_partitions: 2,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }),
+        _ => answer(call),
+    })
+    .await;
+    let ran = strom(&broker.address, "trash restore orders --dry-run --to copy", "").await;
+    assert!(ran.err.contains("1 of 2 partitions"), "{}", ran.err);
+}

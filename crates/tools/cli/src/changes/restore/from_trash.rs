@@ -85,6 +85,7 @@ pub(crate) async fn restore_entry(
     };
     let created = target.create(&entry.restore_configs(), client).await;
     let created = created.map_err(|error| target.explain(error, LIST_HINT))?;
+    note_unlisted_partitions(entry, created.num_partitions, output);
     let result = target
         .finish(created.num_partitions, STALLED, client, output)
         .await?;
@@ -182,6 +183,16 @@ fn select<'a>(
         ));
     }
     Ok(entry)
+}
+
+/// A partition whose entries have expired looks like one that has lost nothing.
+fn note_unlisted_partitions(entry: &TrashItem, partitions: i32, output: &mut Output) {
+    let listed = entry.partitions.len();
+    if entry.reason == "expired" && usize::try_from(partitions).is_ok_and(|all| listed < all) {
+        output.note(&format!(
+            "the trash has records of {listed} of {partitions} partitions. The others get no older records back"
+        ));
+    }
 }
 
 fn summary(entry: &TrashItem) -> String {
