@@ -38,6 +38,7 @@ pub enum FindingKind {
     FullDisk,
     SlowDisk,
     DamagedLog,
+    OutdatedLeader,
     NoLeader,
     WaitingForBackup,
     GatewayDown,

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use strom_locks::Mutex;
 use strom_proto::v1::NodeProblem;
 use strom_proto::v1::node_problem::Kind;
-use strom_types::Mono;
+use strom_replication::{Alarm, Effect};
+use strom_types::{BrokerId, Mono, TopicIdPartition};
 
 /// For each kind. Limits the size of a report.
 const REPORTED_MAX: usize = 8;
@@ -34,6 +35,31 @@ impl Risks {
         };
     }
 
+    /// Reports a follower that has refused a truncation, until the replica is removed. This problem has no kind, so the
+    /// diagnosis recognizes it by the words "lacks committed records".
+    pub(crate) fn track_replica(
+        &self,
+        topic: &str,
+        key: TopicIdPartition,
+        leader: Option<BrokerId>,
+        effect: &Effect,
+    ) {
+        let detail = match effect {
+            Effect::Quarantine {
+                alarm: Alarm::TruncationBelowHighWatermark { to, .. },
+            } => {
+                let leader = leader.map_or_else(|| "the leader".to_owned(), |id| format!("leader {id}"));
+                Some(format!(
+                    "{leader} lacks committed records of {topic}-{} from offset {to}",
+                    key.partition
+                ))
+            }
+            Effect::DeleteLog { .. } => None,
+            _ => return,
+        };
+        self.set(Kind::Unknown, &key.to_string(), detail);
+    }
+
     pub fn problems(&self, now: Mono) -> Vec<NodeProblem> {
         let (mut all, mut problems) = (self.0.lock(), Vec::new());
         for (kind, risks) in &mut *all {
@@ -50,7 +76,37 @@ impl Risks {
 
 #[cfg(test)]
 mod tests {
+    use strom_proto::convert::topic_id;
+    use strom_replication::Removal;
+
     use super::*;
+
+    #[test]
+    fn a_refused_truncation_is_reported_until_the_replica_is_removed() {
+        let key = TopicIdPartition {
+            topic_id: topic_id(&[7; 16]).unwrap(),
+            partition: 3,
+        };
+        let risks = Risks::default();
+        let after = |effect: Effect| {
+            risks.track_replica("orders", key, Some(BrokerId(0)), &effect);
+            risks.problems(Mono(0))
+        };
+        let alarm = Alarm::LogFailed;
+        assert!(after(Effect::Quarantine { alarm }).is_empty());
+        let alarm = Alarm::TruncationBelowHighWatermark {
+            to: 5,
+            high_watermark: 10,
+        };
+        let problems = after(Effect::Quarantine { alarm });
+        assert_eq!(problems[0].kind(), Kind::Unknown);
+        assert_eq!(
+            problems[0].detail,
+            "leader 0 lacks committed records of orders-3 from offset 5"
+        );
+        let removal = Removal::Unassigned;
+        assert!(after(Effect::DeleteLog { removal }).is_empty());
+    }
 
     #[test]
     fn a_risk_is_reported_until_it_ends_or_lapses() {

@@ -2,16 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use strom_proto::v1::node_problem::Kind;
 use strom_types::{TopicPartition, quantity};
 
 use crate::facts::{Facts, PartitionFacts};
-use crate::finding::FindingKind::{NearlyFullDisk, NoLeader, NoQuorum, ReplicasOutOfSync, Restarting};
+use crate::finding::FindingKind::{
+    NearlyFullDisk, NoLeader, NoQuorum, OutdatedLeader, ReplicasOutOfSync, Restarting,
+};
 use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
-use crate::text::{duration, listed, verb};
+use crate::text::{duration, listed, sentence, verb};
 
 /// A broker that has started this recently is expected to have replicas that are out of sync.
 const CATCH_UP_MS_MAX: u64 = 600_000;
+/// Identifies the report of a follower that has refused a truncation. That problem has no kind.
+const REFUSED_TRUNCATION: &str = "lacks committed records";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Shortage {
@@ -63,7 +68,25 @@ fn responsible_brokers(partition: &PartitionFacts, findings: &[Finding]) -> Vec<
     brokers
 }
 
+fn outdated_leader(facts: &Facts, id: i32) -> Option<Finding> {
+    let (_, status) = facts.broker_status(id).filter(|_| facts.is_up(id))?;
+    let cause = format!("Broker {id} has stopped following a leader that lacks committed records");
+    let mut finding = Finding::new(Failure, OutdatedLeader, Subject::Broker { id }, cause);
+    for problem in &status.problems {
+        if problem.kind() == Kind::Unknown && problem.detail.contains(REFUSED_TRUNCATION) {
+            finding.evidence.push(sentence(&problem.detail));
+        }
+    }
+    (!finding.evidence.is_empty()).then(|| {
+        finding.advice(
+            "The leader may have started from a snapshot of its disk. Keep the followers' disks, which have the records. \
+             Stop that leader, and then restart the followers. Start it again once one of them leads.",
+        )
+    })
+}
+
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    findings.extend(facts.brokers.keys().filter_map(|id| outdated_leader(facts, *id)));
     let mut by_broker: BTreeMap<Option<i32>, Shortages<'_>> = BTreeMap::new();
     for (key, partition) in &facts.partitions {
         for broker in responsible_brokers(partition, findings) {

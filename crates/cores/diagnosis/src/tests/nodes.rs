@@ -113,6 +113,24 @@ fn replicas_of_a_running_broker_are_behind_for_a_reason() {
 }
 
 #[test]
+fn a_follower_that_has_refused_a_truncation_is_not_catching_up() {
+    let mut facts = without_replica_of_broker_1(true);
+    let follower = status(&mut facts, 1);
+    follower.uptime_ms = 5000;
+    follower.problems.push(problem(node_problem::Kind::Unknown));
+    assert!(causes(&facts)[0].contains("catching up"));
+    status(&mut facts, 1).problems.push(NodeProblem {
+        detail: "leader 0 lacks committed records of orders-0 from offset 5".to_owned(),
+        ..NodeProblem::default()
+    });
+    assert_eq!(
+        causes(&facts),
+        ["Failure: Broker 1 has stopped following a leader that lacks committed records"]
+    );
+    assert!(diagnose(&facts)[0].advice.contains("Stop that leader"));
+}
+
+#[test]
 fn replicas_that_wait_for_a_leader_are_no_cause() {
     let with_empty_isr = |mut facts: Facts| {
         for partition in facts.partitions.values_mut() {

@@ -106,6 +106,8 @@ impl Partition {
 
     /// Carries out the effects that change the log or take the replica out of service.
     fn change_log(&self, inner: &mut MutexGuard<'_, Inner>, effect: &Effect) -> Option<Event> {
+        let (risks, (leader, _)) = (self.context.risks(), inner.replica.leader());
+        risks.track_replica(&self.topic, self.key, leader, effect);
         match effect {
             Effect::AssignEpochStart { epoch, .. } => self.mutate_log(inner, &Mutation::AssignEpoch(*epoch)),
             Effect::AppendRecords { .. } => self.append_fetched(inner),

@@ -165,7 +165,9 @@ fn check_of(kind: Kind) -> &'static str {
         | Kind::DamagedLog
         | Kind::KeptLogs
         | Kind::SharedFileSystem => "disks",
-        Kind::NoLeader | Kind::ReplicasOutOfSync | Kind::MissingProducerState => "partitions",
+        Kind::NoLeader | Kind::OutdatedLeader | Kind::ReplicasOutOfSync | Kind::MissingProducerState => {
+            "partitions"
+        }
         Kind::Balancer => "balance",
         Kind::WaitingForBackup
         | Kind::IncompleteRestore
