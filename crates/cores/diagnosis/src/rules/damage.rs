@@ -31,7 +31,8 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
             finding
                 .symptom("Consumers and new replicas cannot get past these offsets. Other reads and all writes work.")
                 .advice(
-                    "Start the other brokers of these partitions, and the repair follows by itself. If no copy is left, \
+                    "Start the other brokers of these partitions, and the repair follows by itself. If no replica has \
+                     the records, run `strom trash list TOPIC`, because the trash may have an intact copy. Otherwise, \
                      restore the topic from a backup, or run `strom topic skip-damage TOPIC -p PARTITION`. It gives up the \
                      damaged records, and cannot be undone.",
                 )
@@ -81,6 +82,11 @@ mod tests {
             findings[0].evidence,
             ["Partition orders-0 is damaged at offsets 9 to 10."]
         );
-        assert!(findings[0].advice.contains("strom topic skip-damage"));
+        let remedies = ["strom trash list", "backup", "strom topic skip-damage"];
+        assert!(
+            remedies
+                .map(|text| findings[0].advice.find(text).unwrap())
+                .is_sorted()
+        );
     }
 }
