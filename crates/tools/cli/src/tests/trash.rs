@@ -67,6 +67,27 @@ fn answer(call: &Call) -> Answer {
 }
 
 #[tokio::test]
+async fn a_refused_restore_calls_the_trash_empty_only_if_all_brokers_answer() {
+    for (stopped, hint) in [
+        (None, "no records of this topic either"),
+        (Some(3), "could not be checked"),
+    ] {
+        let broker = FakeBroker::start(move |call: &Call| match call.key {
+            ApiKey::DescribeTrash => call.reply(&DescribeTrashResponse {
+                entries: Vec::new(),
+                stopped_brokers: stopped.into_iter().collect(),
+                ..listing()
+            }),
+            _ => answer(call),
+        })
+        .await;
+        let ran = strom(&broker.address, "topic restore orders", "").await;
+        assert_eq!(ran.code, ExitCode::Failed);
+        assert!(ran.err.contains(hint), "{}", ran.err);
+    }
+}
+
+#[tokio::test]
 async fn both_restore_commands_take_the_first_entry_and_name_the_others() {
     let broker = FakeBroker::start(answer).await;
     for (line, offsets) in [

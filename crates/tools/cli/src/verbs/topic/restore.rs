@@ -76,10 +76,14 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         configs.push(("strom.restore.allow.outdated", "true"));
     }
     let created = target.create(&configs, client).await;
+    let mut hint = REFUSED.to_owned();
     if let (Err(error), None) = (&created, args.time)
         && let Some(listing) = trash_instead(error, &args.topic, client).await
     {
-        return Box::pin(restore_entry(&target, &listing, None, client, output)).await;
+        let Some(obstacle) = trash_obstacle(&listing) else {
+            return Box::pin(restore_entry(&target, &listing, None, client, output)).await;
+        };
+        hint = format!("{obstacle}; {REFUSED}");
     }
     let is_name_taken = created
         .as_ref()
@@ -88,7 +92,7 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         let may_exist = is_name_taken || name != args.topic;
         note_namesakes(&args.topic, may_exist, client, output).await;
     }
-    let created = created.map_err(|error| target.explain(error, REFUSED))?;
+    let created = created.map_err(|error| target.explain(error, &hint))?;
     let partitions = created.num_partitions;
     // The cluster returns the time of the restore point that it has chosen.
     let found = created
@@ -116,7 +120,7 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
     })
 }
 
-/// The topic's entries in the trash, if the backup lacks the topic and the trash can restore it.
+/// The topic's entries in the trash, if the backup lacks the topic.
 async fn trash_instead(error: &KafkaError, topic: &str, client: &Client) -> Option<TrashListing> {
     if error.code() != Some(ErrorCode::InvalidConfig) {
         return None;
@@ -125,13 +129,20 @@ async fn trash_instead(error: &KafkaError, topic: &str, client: &Client) -> Opti
     if !lacks_topic && describe_backup(client, Some(topic)).await.ok()??.restore_points > 0 {
         return None;
     }
-    let listing = describe_trash(client, Some(topic)).await.ok()?;
-    // The other entries have only what single replicas have lost.
-    let is_whole = matches!(
-        listing.entries.first()?.reason.as_str(),
-        "deleted" | "expired" | "compacted"
-    );
-    is_whole.then_some(listing)
+    describe_trash(client, Some(topic)).await.ok()
+}
+
+/// Why the trash cannot restore the topic.
+fn trash_obstacle(listing: &TrashListing) -> Option<&'static str> {
+    let is_complete = listing.problems.is_empty() && listing.stopped_brokers.is_empty();
+    match listing.entries.first().map(|entry| entry.reason.as_str()) {
+        Some("deleted" | "expired" | "compacted") => None,
+        Some(_) => {
+            Some("the trash has only records of single replicas, which `strom trash restore` restores")
+        }
+        None if is_complete => Some("the trash has no records of this topic either"),
+        None => Some("the trash lists no records of this topic, but parts of it could not be checked"),
+    }
 }
 
 /// Names the deleted topics if several topics have had this name. For example, a producer may have created an empty one
