@@ -60,6 +60,17 @@ impl Trash {
         }
     }
 
+    /// Evicts until the disk has this many free bytes, or the trash is empty.
+    pub(crate) fn make_room(&self, bytes: u64) -> io::Result<()> {
+        self.measure();
+        let goal = EvictionGoal {
+            bytes: bytes.saturating_sub(self.storage.available_bytes()?),
+            ..EvictionGoal::default()
+        };
+        self.evict(&goal);
+        Ok(())
+    }
+
     fn reclaim(&self) -> bool {
         self.measure();
         let bytes = (self.bytes() / 16).clamp(1, RECLAIM_BYTES);
@@ -80,6 +91,8 @@ impl Trash {
     /// One round of the background work. `log_end` is called without a lock.
     pub(crate) fn maintain(&self, reserve: u64, log_end: &dyn Fn(TopicIdPartition) -> Option<Offset>) {
         self.measure();
+        // Until then, a restore may need any entry.
+        let has_all_pins = self.has_all_pins.load(Ordering::Acquire);
         let now = self.uptime_ms();
         let (policy, count, is_due) = {
             let state = self.state.lock();
@@ -105,12 +118,15 @@ impl Trash {
             entries: if count > 0 { self.surplus_entries() } else { 0 },
             ignores_pins: false,
         };
-        if is_due || goal.bytes > 0 || goal.entries > 0 {
+        if has_all_pins && (is_due || goal.bytes > 0 || goal.entries > 0) {
             let partitions = self.state.lock().contents.partitions();
             for (partition, end) in partitions.into_iter().filter_map(|id| Some((id, log_end(id)?))) {
                 self.state.lock().contents.set_log_end(partition, end);
             }
             self.schedule_check(now);
+            self.state
+                .lock()
+                .forget_evicted_cuts(|cut| cut.has_expired(&goal));
             if let Err(error) = self.remove_leftovers() {
                 tracing::warn!(path = %self.path.display(), %error, "cannot remove a file from the trash");
             }
@@ -119,7 +135,7 @@ impl Trash {
         }
         // Appends count pinned segments as free. Other processes on the disk rely on the reserve.
         if self.bytes() > 0
-            && self.free_bytes() == 0
+            && (!has_all_pins || self.free_bytes() == 0)
             && self
                 .space(reserve)
                 .is_ok_and(|space| space.available < reserve / 2)
@@ -156,7 +172,10 @@ impl Trash {
     /// Does nothing unless the stored uptime is older than `age_ms`. If it is lost, entries only stay longer.
     pub(crate) fn store_uptime(&self, age_ms: u64) {
         let (state, now) = (self.state.lock(), self.uptime_ms());
-        let (stored, count) = (state.stored_uptime_ms, state.contents.all().len());
+        let (stored, count) = (
+            state.stored_uptime_ms,
+            state.contents.all().len() + state.evicted_cuts.len(),
+        );
         drop(state);
         if count > 0
             && now.saturating_sub(stored.unwrap_or(0)) > age_ms
@@ -181,6 +200,7 @@ impl Trash {
             // A restore may have begun meanwhile.
             if goal.ignores_pins || !self.state.lock().contents.is_pinned(eviction) {
                 let rest = self.state.lock().contents.left_incomplete_by(eviction);
+                self.remember_cut(eviction);
                 let bytes = self.carry_out(eviction);
                 if let Some((id, folder)) = rest.and_then(|id| Some((id, self.folder_of(id)?))) {
                     self.record_eviction(id);

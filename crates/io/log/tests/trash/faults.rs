@@ -105,3 +105,55 @@ fn entries_still_expire_after_a_downgrade() {
     dir.housekeep().unwrap();
     assert_eq!((listed(&dir).len(), dir.trash().bytes()), (0, 0));
 }
+
+#[test]
+fn an_evicted_cut_is_remembered_across_a_restart_until_a_purge() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    fill(&dir, 0).set_log_start_offset(12).unwrap();
+    dir.housekeep().unwrap();
+    disk.set_capacity(disk.used_bytes() + 3_000);
+    dir.set_disk_reserve(10_000);
+    dir.housekeep().unwrap();
+    assert!(listed(&dir).is_empty());
+    disk.set_capacity(1 << 20);
+    let (dir, _) = on(&disk.after_kill(), manual());
+    assert_eq!(dir.trash().evicted_cuts(), [id(0)]);
+    dir.trash().follow(purge(false, 12));
+    complete_purges(&dir);
+    assert!(dir.trash().evicted_cuts().is_empty());
+}
+
+#[test]
+fn a_full_disk_gets_room_to_start_unless_its_directory_is_in_use() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    fill(&dir, 0);
+    dir.trash_logs(&[(id(0), DELETED)]).unwrap();
+    for (disk, is_in_use) in [(disk.after_kill(), false), (disk.clone(), true)] {
+        for free in [1 << 20, 0] {
+            disk.set_capacity(disk.used_bytes() + free);
+            make_starting_room_on(Arc::new(disk.clone()), &root()).unwrap();
+            assert_eq!(grep(&disk, &root(), 0), is_in_use || free > 0);
+        }
+    }
+}
+
+#[test]
+fn a_tight_disk_keeps_its_entries_until_the_pins_are_known() {
+    let disk = FaultStorage::default();
+    let awaiting = LogDirConfig {
+        awaits_trash_pins: true,
+        ..manual()
+    };
+    let (dir, _) = on(&disk, awaiting);
+    fill(&dir, 0);
+    dir.trash_logs(&[(id(0), DELETED)]).unwrap();
+    disk.set_capacity(disk.used_bytes() + 100_000);
+    dir.set_disk_reserve(100_000);
+    dir.housekeep().unwrap();
+    assert_eq!(listed(&dir), [(Reason::TopicDeleted, 0..22)]);
+    dir.trash().confirm_pins();
+    dir.housekeep().unwrap();
+    assert!(listed(&dir).is_empty());
+}

@@ -67,6 +67,27 @@ fn answer(call: &Call) -> Answer {
 }
 
 #[tokio::test]
+async fn a_refused_restore_calls_the_trash_empty_only_if_all_brokers_answer() {
+    for (stopped, hint) in [
+        (None, "no records of this topic either"),
+        (Some(3), "could not be checked"),
+    ] {
+        let broker = FakeBroker::start(move |call: &Call| match call.key {
+            ApiKey::DescribeTrash => call.reply(&DescribeTrashResponse {
+                entries: Vec::new(),
+                stopped_brokers: stopped.into_iter().collect(),
+                ..listing()
+            }),
+            _ => answer(call),
+        })
+        .await;
+        let ran = strom(&broker.address, "topic restore orders", "").await;
+        assert_eq!(ran.code, ExitCode::Failed);
+        assert!(ran.err.contains(hint), "{}", ran.err);
+    }
+}
+
+#[tokio::test]
 async fn both_restore_commands_take_the_first_entry_and_name_the_others() {
     let broker = FakeBroker::start(answer).await;
     for (line, offsets) in [
@@ -222,4 +243,27 @@ async fn a_downgrade_warns_if_it_ends_the_trash() {
             ran.err
         );
     }
+}
+
+#[tokio::test]
+async fn a_restore_of_expired_records_counts_the_partitions_in_the_trash() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::DescribeTrash => {
+            let mut listing = listing();
+            listing.entries[0].reason = "expired".into();
+            listing.entries[0].partitions.push(Default::default());
+            call.reply(&listing)
+        }
+        ApiKey::CreateTopics => call.reply(&CreateTopicsResponse {
+            topics: vec![CreatableTopicResult {
+                num_partitions: 2,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }),
+        _ => answer(call),
+    })
+    .await;
+    let ran = strom(&broker.address, "trash restore orders --dry-run --to copy", "").await;
+    assert!(ran.err.contains("1 of 2 partitions"), "{}", ran.err);
 }
