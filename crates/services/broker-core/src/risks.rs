@@ -35,8 +35,7 @@ impl Risks {
         };
     }
 
-    /// Reports a follower that has refused a truncation, until the replica is removed. This problem has no kind, so the
-    /// diagnosis recognizes it by the words "lacks committed records".
+    /// Reports a follower that has refused a truncation, until the replica is removed.
     pub(crate) fn track_replica(
         &self,
         topic: &str,
@@ -57,7 +56,7 @@ impl Risks {
             Effect::DeleteLog { .. } => None,
             _ => return,
         };
-        self.set(Kind::Unknown, &key.to_string(), detail);
+        self.set(Kind::OutdatedLeader, &key.to_string(), detail);
     }
 
     pub fn problems(&self, now: Mono) -> Vec<NodeProblem> {
@@ -99,7 +98,7 @@ mod tests {
             high_watermark: 10,
         };
         let problems = after(Effect::Quarantine { alarm });
-        assert_eq!(problems[0].kind(), Kind::Unknown);
+        assert_eq!(problems[0].kind(), Kind::OutdatedLeader);
         assert_eq!(
             problems[0].detail,
             "leader 0 lacks committed records of orders-3 from offset 5"

@@ -15,8 +15,6 @@ use crate::text::{duration, listed, sentence, verb};
 
 /// A broker that has started this recently is expected to have replicas that are out of sync.
 const CATCH_UP_MS_MAX: u64 = 600_000;
-/// Identifies the report of a follower that has refused a truncation. That problem has no kind.
-const REFUSED_TRUNCATION: &str = "lacks committed records";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Shortage {
@@ -73,7 +71,7 @@ fn outdated_leader(facts: &Facts, id: i32) -> Option<Finding> {
     let cause = format!("Broker {id} has stopped following a leader that lacks committed records");
     let mut finding = Finding::new(Failure, OutdatedLeader, Subject::Broker { id }, cause);
     for problem in &status.problems {
-        if problem.kind() == Kind::Unknown && problem.detail.contains(REFUSED_TRUNCATION) {
+        if problem.kind() == Kind::OutdatedLeader {
             finding.evidence.push(sentence(&problem.detail));
         }
     }

@@ -121,7 +121,7 @@ fn a_follower_that_has_refused_a_truncation_is_not_catching_up() {
     assert!(causes(&facts)[0].contains("catching up"));
     status(&mut facts, 1).problems.push(NodeProblem {
         detail: "leader 0 lacks committed records of orders-0 from offset 5".to_owned(),
-        ..NodeProblem::default()
+        ..problem(node_problem::Kind::OutdatedLeader)
     });
     assert_eq!(
         causes(&facts),
