@@ -78,13 +78,14 @@ impl Image {
         all
     }
 
-    /// The keys that only controllers read, with the brokers that have a dynamic value of their own for them.
+    /// The keys that controllers read and brokers do not, with the brokers that have a dynamic value of their own for them.
     pub fn ignored_broker_configs(&self) -> BTreeMap<&'static str, Vec<i32>> {
         let mut ignored = BTreeMap::<_, Vec<i32>>::new();
         for broker in self.brokers() {
             let own = self.config_map(&ConfigResource::Broker(broker.id));
             let keys = own.keys().filter_map(|name| registry().get(Scope::Broker, name));
-            for key in keys.filter(|key| key.roles == [Role::Controller]) {
+            let keys = keys.filter(|key| key.roles.contains(&Role::Controller));
+            for key in keys.filter(|key| !key.roles.contains(&Role::Broker)) {
                 ignored.entry(key.name).or_default().push(broker.id.get());
             }
         }
