@@ -242,5 +242,5 @@ fn a_new_cluster_setting_needs_a_new_feature_level() {
     let settings = registry()
         .broker_keys()
         .filter(|key| key.cluster_setting.is_some());
-    assert_eq!(settings.count(), 25);
+    assert_eq!(settings.count(), 26);
 }

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use strom_grpc_client::MetadataChange;
-use strom_log::LeaderAppend;
+use strom_log::{LeaderAppend, Log};
 use strom_metadata::{Delta, Image};
 use strom_records::{BatchBuilder, NewRecord};
 use strom_types::{LeaderEpoch, TopicIdPartition, WallMs};
 
 use super::Partitions;
-use crate::partition::Partition;
 
 /// Applies the change from `current` to `image`.
 pub(super) fn apply_image(partitions: &Partitions, current: &mut Image, image: Image) {
@@ -25,10 +24,10 @@ pub(super) fn apply_image(partitions: &Partitions, current: &mut Image, image: I
 
 /// Appends one record without waiting for the disk.
 pub(super) fn append(partitions: &Partitions, key: TopicIdPartition) {
-    append_in(&partitions.get(key).unwrap(), LeaderEpoch(1));
+    append_in(&partitions.get(key).unwrap().log(), LeaderEpoch(1));
 }
 
-pub(super) fn append_in(partition: &Partition, leader_epoch: LeaderEpoch) {
+pub(super) fn append_in(log: &Log, leader_epoch: LeaderEpoch) {
     let mut batch = BatchBuilder::new();
     let record = NewRecord {
         timestamp: 1,
@@ -42,8 +41,5 @@ pub(super) fn append_in(partition: &Partition, leader_epoch: LeaderEpoch) {
         now: WallMs(1),
         log_append_time: false,
     };
-    partition
-        .log()
-        .append_as_leader(batch.build().unwrap(), by)
-        .unwrap();
+    log.append_as_leader(batch.build().unwrap(), by).unwrap();
 }

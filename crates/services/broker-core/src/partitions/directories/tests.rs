@@ -250,16 +250,15 @@ fn a_longer_log_that_has_diverged_does_not_replace_the_assigned_one() {
     let disks = used_disks();
     let life = copied_to_second_disk(&disks);
     let (partition, to) = (life.partitions.get(key(0)).unwrap(), &life.dirs.all()[1]);
-    (0..3).for_each(|_| life.append(0));
-    life.flush();
-    let mut copy = FutureLog::new(life.partitions.future_log(&partition, to).unwrap());
-    copy_all(&mut copy, &partition);
+    let copy = life.partitions.future_log(&partition, to).unwrap();
     to.end_future(key(0)).unwrap();
-    partition.log().mutate(Mutation::TruncateTo(1)).unwrap();
-    append_in(&partition, LeaderEpoch(2));
+    (0..3).for_each(|_| append_in(&copy, copy.latest_epoch()));
     life.flush();
     let open = |dir: &LogDir| Ok(dir.get(key(0)).unwrap());
     let home = &life.dirs.all()[0];
+    assert!(super::is_continued(key(0), home, home, life.dirs.online(), open));
+    append_in(&partition.log(), LeaderEpoch(2));
+    life.flush();
     assert!(!super::is_continued(key(0), home, home, life.dirs.online(), open));
 }
 
@@ -362,7 +361,7 @@ fn a_diverged_copy_does_not_replace_the_log() {
     // Records of another leader replace the last ones, and more follow.
     let log = partition.log();
     log.mutate(Mutation::TruncateTo(8)).unwrap();
-    (0..4).for_each(|_| append_in(&partition, LeaderEpoch(2)));
+    (0..4).for_each(|_| append_in(&log, LeaderEpoch(2)));
     assert_eq!(future.log().log_end_offset(), 10);
     assert_eq!(partition.switch_log(&mut future).unwrap(), MoveState::Incomplete);
     copy_all(&mut future, &partition);
