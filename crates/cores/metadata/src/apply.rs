@@ -108,8 +108,8 @@ impl Image {
             Record::ClusterTime(record) => self.safeguards.cluster_time = Some(record.clone()),
             Record::ClusterSettings(record) => self.safeguards.settings = Some(Arc::new(record.clone())),
             Record::Moves(record) => self.moves = Arc::new(record.clone()),
-            Record::SafeMode(record) => self.apply_safe_mode(record.safe_mode),
-            Record::NeverBackedUp(record) => self.apply_never_backed_up(record)?,
+            Record::SafeMode(record) => self.safeguards.apply_safe_mode(record.safe_mode),
+            Record::NeverBackedUp(record) => self.safeguards.witnesses.apply_never_backed_up(record)?,
             Record::ObjectStore(record) => self.safeguards.apply_object_store(record)?,
             Record::BulkPartitionChange(record) => {
                 let outcome = self.apply_bulk_change(&BulkChange::from_record(record)?)?;

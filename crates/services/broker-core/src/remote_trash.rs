@@ -100,7 +100,7 @@ pub async fn remote_copies(broker: &Broker, image: &Image, topic: Option<&str>) 
     let usage = broker.partitions().backup_use(image);
     let (needed, unneeded): (Vec<TopicId>, Vec<TopicId>) =
         purged_topics(image, topic).into_iter().partition(|id| {
-            !image.is_never_backed_up(*id)
+            !image.safeguards().witnesses.is_never_backed_up(*id)
                 && broker.context().backup_needs().read().include_removed(*id, usage)
         });
     for id in unneeded {

@@ -56,7 +56,8 @@ pub(super) fn delete_topics(
         }
         results.push(result);
     }
-    trash::add_topics(builder, context, &base, named_times.into_keys())?;
+    let defaults = context.configs(&base);
+    trash::add_topics(builder, &base, &defaults, context.wall, named_times.into_keys())?;
     Ok(Reply::DeleteTopics(v1::DeleteTopicsReply {
         results,
         metadata_offset: 0,
@@ -75,7 +76,8 @@ pub(super) fn complete(
         let final_point = stored.filter(|_| needs_restore_point(&base, has_backups, topic));
         remove(builder, context, has_backups, topic, final_point).map_err(|error| broken(&error))?;
     }
-    trash::add_topics(builder, context, &base, topics.iter().copied())?;
+    let defaults = context.configs(&base);
+    trash::add_topics(builder, &base, &defaults, context.wall, topics.iter().copied())?;
     Ok(Reply::Change(v1::ChangeReply::default()))
 }
 
@@ -97,7 +99,7 @@ fn remove(
     final_point: Option<v1::StoredRestorePoint>,
 ) -> Result<(), ImageError> {
     let topic_id = topic_id_bytes(topic.id);
-    let is_never_backed_up = builder.image.is_never_backed_up(topic.id);
+    let is_never_backed_up = builder.image.safeguards().witnesses.is_never_backed_up(topic.id);
     builder.push(Record::RemoveTopic(v1::RemoveTopicRecord { topic_id }))?;
     // Brokers upload the records of all topics while backups are enabled.
     let may_have_objects = topic.may_have_remote_data

@@ -9,11 +9,11 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, ExpiryHold, TopicId, WallMs};
 
-use super::{CommandError, Context, Reply, broken, refuse, require_level};
+use super::{CommandError, Reply, broken, refuse, require_level};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::TRASH_LEVEL;
 use crate::image::{ALL_TOPICS, ConfigResource, Image, SizedRecords, TopicImage, purged_topic};
-use crate::topic_settings::{TRASH_RETENTION, trash_retention_ms};
+use crate::topic_settings::{ClusterConfigs, TRASH_RETENTION, trash_retention_ms};
 
 /// Limit of trashed topics, and of purges.
 pub(super) const RECORDS_MAX: usize = 10_000;
@@ -35,14 +35,15 @@ fn forget(builder: &mut MetadataBatchBuilder, id: TopicId) -> Result<(), Command
 /// Records those of the topics that the command has removed from `base`.
 pub(super) fn add_topics(
     builder: &mut MetadataBatchBuilder,
-    context: &Context<'_>,
     base: &Image,
+    defaults: &ClusterConfigs<'_>,
+    now: WallMs,
     topics: impl Iterator<Item = TopicId>,
 ) -> Result<(), CommandError> {
     if base.feature_level() < TRASH_LEVEL {
         return Ok(());
     }
-    let (defaults, dynamic) = (context.configs(base), base.voted_dynamic_settings());
+    let dynamic = base.voted_dynamic_settings();
     let layers = BrokerLayers {
         dynamic_broker: &dynamic,
         ..defaults.layers()
@@ -64,7 +65,7 @@ pub(super) fn add_topics(
         let record = v1::TrashedTopicRecord {
             configs,
             retention_ms,
-            ..trashed(topic, context.wall)
+            ..trashed(topic, now)
         };
         // The trash never makes a deletion fail. Entries on the disks can be restored without this record.
         if let Some(left) = room_bytes.checked_sub(record.encoded_len()) {

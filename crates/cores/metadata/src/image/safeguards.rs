@@ -61,6 +61,14 @@ impl DirectoryPositions {
 }
 
 impl Safeguards {
+    pub(crate) fn apply_safe_mode(&mut self, safe_mode: Option<v1::SafeMode>) {
+        self.safe_mode = safe_mode;
+        // Lost metadata may have enabled the backup of any topic.
+        if safe_mode.is_some() {
+            self.witnesses.never_backed_up.clear();
+        }
+    }
+
     pub fn is_safe_mode(&self) -> bool {
         self.safe_mode.is_some()
     }

@@ -15,7 +15,7 @@ const MANIFESTS_PER_RECORD: usize = 128;
 pub struct Witnesses {
     pub(super) manifests: OrdMap<TopicId, OrdMap<i32, v1::ManifestWitness>>,
     pub(super) histories: OrdMap<TopicId, TopicHistory>,
-    never_backed_up: OrdSet<TopicId>,
+    pub(super) never_backed_up: OrdSet<TopicId>,
 }
 
 impl Witnesses {
@@ -26,6 +26,20 @@ impl Witnesses {
 
     pub fn history(&self, topic: TopicId) -> TopicHistory {
         self.histories.get(&topic).copied().unwrap_or_default()
+    }
+
+    /// Whether it is certain that no restore point has records of this live or removed topic.
+    pub fn is_never_backed_up(&self, topic: TopicId) -> bool {
+        self.never_backed_up.contains(&topic)
+    }
+
+    pub(crate) fn apply_never_backed_up(
+        &mut self,
+        record: &v1::NeverBackedUpRecord,
+    ) -> Result<(), ImageError> {
+        let id = topic_id(&record.topic_id)?;
+        self.never_backed_up.insert(id);
+        Ok(())
     }
 
     pub(super) fn forget(&mut self, topic: TopicId) {
@@ -103,32 +117,10 @@ impl Image {
         Ok(id)
     }
 
-    /// Whether it is certain that no restore point has records of this live or removed topic.
-    pub fn is_never_backed_up(&self, topic: TopicId) -> bool {
-        self.safeguards.witnesses.never_backed_up.contains(&topic)
-    }
-
-    pub(crate) fn apply_never_backed_up(
-        &mut self,
-        record: &v1::NeverBackedUpRecord,
-    ) -> Result<(), ImageError> {
-        let id = topic_id(&record.topic_id)?;
-        self.safeguards.witnesses.never_backed_up.insert(id);
-        Ok(())
-    }
-
     /// Call this after each change of a config.
     pub(super) fn follow_backup_config(&mut self, topic: TopicId) {
         if !self.is_backup_disabled(topic) {
             self.safeguards.witnesses.never_backed_up.remove(&topic);
-        }
-    }
-
-    pub(crate) fn apply_safe_mode(&mut self, safe_mode: Option<v1::SafeMode>) {
-        self.safeguards.safe_mode = safe_mode;
-        // Lost metadata may have enabled the backup of any topic.
-        if safe_mode.is_some() {
-            self.safeguards.witnesses.never_backed_up.clear();
         }
     }
 

@@ -71,8 +71,10 @@ impl RemoteLogs {
             .filter(|id| !image.trash_needs_objects(**id))
             .filter_map(|id| image.removed_topic(*id));
         let removed = image.topics_to_purge(broker.id(), now).chain(expired);
-        let unneeded = removed
-            .filter(|topic| image.is_never_backed_up(topic.id) || !needs.include_removed(topic.id, usage));
+        let unneeded = removed.filter(|topic| {
+            image.safeguards().witnesses.is_never_backed_up(topic.id)
+                || !needs.include_removed(topic.id, usage)
+        });
         unneeded.map(|topic| (topic.id, topic.removed_at)).collect()
     }
 

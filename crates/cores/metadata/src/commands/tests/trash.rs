@@ -122,10 +122,16 @@ fn only_a_topic_that_was_always_left_out_is_in_no_restore_point() {
             apply(&mut world, record);
         }
         delete(&mut world, id);
-        assert_eq!(restored(&world.image).is_never_backed_up(id), expected);
+        assert_eq!(
+            restored(&world.image)
+                .safeguards()
+                .witnesses
+                .is_never_backed_up(id),
+            expected
+        );
         let safe_mode = Some(v1::SafeMode::default());
         apply(&mut world, Record::SafeMode(v1::SafeModeRecord { safe_mode }));
-        assert!(!world.image.is_never_backed_up(id));
+        assert!(!world.image.safeguards().witnesses.is_never_backed_up(id));
     }
 }
 
