@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { assertNoErrors, go, launch, open, waitForText } from "./browser.js";
+import { assertNoErrors, go, launch, open, waitForText, waitUntilLoaded } from "./browser.js";
 
 let page;
 before(async () => (page = await launch()));
@@ -12,6 +12,7 @@ test("a deleted topic is restored to a moment on the time line", async (t) => {
   await open(t, page, "healthy", "topics");
   await page.getByRole("link", { name: "Restore" }).click();
   await waitForText(page, "Gaps, which cannot be restored");
+  await waitUntilLoaded(page);
   await page.locator(".timeline svg").click({ position: { x: 40, y: 30 } });
   const time = new Date(await page.getByLabel("Point in time").inputValue());
   assert.ok(time < Date.now() - 5 * 86_400_000, "the time line begins on the left");
