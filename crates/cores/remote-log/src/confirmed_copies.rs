@@ -34,6 +34,8 @@ pub struct ConfirmedCopies {
     pub verified_end: Offset,
     /// It is reading further ones.
     pub is_verifying: bool,
+    /// It is reading segments below `unchecked_end`. On a busy partition, the other reads never end.
+    pub is_verifying_unchecked: bool,
     found: Option<ManifestId>,
     is_disputed: bool,
     failures: u32,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strom_broker_core::remote_log::SegmentBatches;
 use strom_broker_core::remote_log::manifests::is_unreadable;
-use strom_remote_log::{Event, RemoteSegment};
+use strom_remote_log::{ConfirmedCopies, Event, RemoteSegment};
 use strom_types::Offset;
 use tokio::time::timeout;
 use tracing::warn;
@@ -33,7 +33,8 @@ impl RequestSender {
             }
             this.record_verified(end)
         };
-        self.read_in_background(reads).await;
+        self.read_in_background(|copies| &mut copies.is_verifying, reads)
+            .await;
         remote.change(self.leader_epoch, |led| led.copies.verified_end.min(end))
     }
 
@@ -49,13 +50,18 @@ impl RequestSender {
             remote_log_changed(&this.partition);
             Some(())
         };
-        self.read_in_background(reads).await;
+        self.read_in_background(|copies| &mut copies.is_verifying_unchecked, reads)
+            .await;
     }
 
-    /// Does nothing while earlier reads of the partition continue.
-    async fn read_in_background(&self, reads: impl Future<Output = Option<()>> + Send + 'static) {
+    /// Does nothing while earlier reads with the same `flag` continue.
+    async fn read_in_background(
+        &self,
+        flag: fn(&mut ConfirmedCopies) -> &mut bool,
+        reads: impl Future<Output = Option<()>> + Send + 'static,
+    ) {
         let is_running = self.partition.remote().change(self.leader_epoch, |led| {
-            std::mem::replace(&mut led.copies.is_verifying, true)
+            std::mem::replace(flag(&mut led.copies), true)
         });
         if is_running != Some(false) {
             return;
@@ -68,7 +74,7 @@ impl RequestSender {
             }
             this.partition
                 .remote()
-                .change(this.leader_epoch, |led| led.copies.is_verifying = false);
+                .change(this.leader_epoch, |led| *flag(&mut led.copies) = false);
         });
         let _ = timeout(WAIT_MAX, task).await;
     }
