@@ -133,7 +133,7 @@ fn a_full_disk_gets_room_to_start_unless_its_directory_is_in_use() {
     for (disk, is_in_use) in [(disk.after_kill(), false), (disk.clone(), true)] {
         for free in [1 << 20, 0] {
             disk.set_capacity(disk.used_bytes() + free);
-            make_starting_room_on(Arc::new(disk.clone()), &root()).unwrap();
+            make_starting_room_on(Arc::new(disk.clone()), &root(), u64::MAX).unwrap();
             assert_eq!(grep(&disk, &root(), 0), is_in_use || free > 0);
         }
     }
@@ -156,4 +156,23 @@ fn a_tight_disk_keeps_its_entries_until_the_pins_are_known() {
     dir.trash().confirm_pins();
     dir.housekeep().unwrap();
     assert!(listed(&dir).is_empty());
+}
+
+#[test]
+fn a_start_evicts_nothing_while_a_lowered_reserve_is_free() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    fill(&dir, 0);
+    dir.trash_logs(&[(id(0), DELETED)]).unwrap();
+    for free in [10, 0] {
+        let disk = disk.after_kill();
+        disk.set_capacity(disk.used_bytes() + free);
+        let reserve = if free > 0 {
+            free
+        } else {
+            LogDirConfig::default().disk_reserve_bytes
+        };
+        make_starting_room_on(Arc::new(disk.clone()), &root(), reserve).unwrap();
+        assert_eq!(grep(&disk, &root(), 0), free > 0);
+    }
 }
