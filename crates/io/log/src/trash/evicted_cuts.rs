@@ -25,19 +25,55 @@ impl Trash {
         self.state.lock().evicted_cuts.keys().copied().collect()
     }
 
-    /// Called before the eviction is carried out.
-    pub(super) fn remember_cut(&self, eviction: &Eviction) {
+    /// Calls `carry_out` without a lock, and returns its result.
+    pub(super) fn remember_cut(&self, eviction: &Eviction, carry_out: impl FnOnce() -> u64) -> u64 {
         let mut state = self.state.lock();
-        let Some(cut) = state.contents.last_cut_taken_by(eviction) else {
-            return;
-        };
-        let old = state.evicted_cuts.insert(cut.partition, cut);
+        let cut = state.contents.last_cut_taken_by(eviction);
+        let old = cut.and_then(|cut| state.evicted_cuts.insert(cut.partition, cut));
         drop(state);
-        if old != Some(cut)
-            && let Err(error) =
-                self.set_marker(old.as_ref().map(names::evicted_cut), &names::evicted_cut(&cut))
-        {
+        match cut {
+            Some(cut) if old != Some(cut) => self.mark_cut(old.as_ref(), &cut, carry_out),
+            _ => carry_out(),
+        }
+    }
+
+    /// The marker comes first, because the process may crash. A full disk has room for it only afterwards.
+    fn mark_cut(&self, old: Option<&EvictedCut>, cut: &EvictedCut, carry_out: impl FnOnce() -> u64) -> u64 {
+        let write = || self.set_marker(old.map(names::evicted_cut), &names::evicted_cut(cut));
+        let written = write();
+        let bytes = carry_out();
+        if let Err(error) = written.or_else(|_| write()) {
             tracing::warn!(partition = %cut.partition, %error, "cannot record an eviction from the trash");
         }
+        bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use strom_trash::EntryId;
+    use strom_types::{DirectoryIndex, TopicId};
+
+    use super::*;
+    use crate::FaultStorage;
+
+    #[test]
+    fn a_full_disk_gets_the_marker_after_the_eviction() {
+        let disk = FaultStorage::default();
+        disk.set_capacity(0);
+        let open = || Trash::open(Arc::new(disk.clone()), Path::new("/data"), DirectoryIndex::FIRST);
+        let cut = EvictedCut {
+            partition: TopicIdPartition::new(TopicId::from_bytes([1; 16]), 0),
+            entry: EntryId(1),
+            deadline_ms: 1_000,
+        };
+        open().mark_cut(None, &cut, || {
+            disk.set_capacity(100);
+            100
+        });
+        assert_eq!(open().evicted_cuts(), [cut.partition]);
     }
 }

@@ -200,8 +200,7 @@ impl Trash {
             // A restore may have begun meanwhile.
             if goal.ignores_pins || !self.state.lock().contents.is_pinned(eviction) {
                 let rest = self.state.lock().contents.left_incomplete_by(eviction);
-                self.remember_cut(eviction);
-                let bytes = self.carry_out(eviction);
+                let bytes = self.remember_cut(eviction, || self.carry_out(eviction));
                 if let Some((id, folder)) = rest.and_then(|id| Some((id, self.folder_of(id)?))) {
                     self.record_eviction(id);
                     let _ = self.storage.open(&folder.join(names::EVICTION_MARK), true);
