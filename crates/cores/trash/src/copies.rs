@@ -83,7 +83,8 @@ pub struct LocatedRange {
 /// Why a restore of uncompacted records has found offsets without records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MissingOriginals {
-    /// They precede the listed originals, as in every topic that has been compacted for long. The restore reports them.
+    /// They precede the listed originals, as in every topic that has been compacted for long, or the originals had
+    /// gaps already, as in a mirror. The restore reports them.
     Unlisted,
     /// The restore continues only if the user allows missing records.
     Lost,
@@ -161,10 +162,23 @@ impl PartitionTrash {
             return None;
         }
         let first = self.source_entry(source);
-        match source.entry_id == 0 || first.is_some_and(|held| offsets.end <= held.entry.original_start) {
+        let precedes_originals = first.is_some_and(|held| offsets.end <= held.entry.original_start);
+        match source.entry_id == 0 || precedes_originals || self.has_originals(source, &offsets) {
             true => Some(MissingOriginals::Unlisted),
             false => Some(MissingOriginals::Lost),
         }
+    }
+
+    /// Whether a restore reads all these offsets from an entry of originals that lacks no segment.
+    fn has_originals(&self, source: &v1::TrashSource, offsets: &Range<Offset>) -> bool {
+        let range = self.locate(Reason::Compacted, source, offsets.start);
+        offsets.end <= range.end
+            && self.entries.iter().any(|held| {
+                let (dir, id) = (held.dir, held.entry.id);
+                range.location == RecordLocation::Entry { dir, id }
+                    && held.entry.reason == Reason::Compacted
+                    && !held.entry.lacks_segments
+            })
     }
 
     fn source_entry(&self, source: &v1::TrashSource) -> Option<&DirectoryEntry> {

@@ -142,6 +142,26 @@ fn every_offset_without_a_record_is_a_missing_original() {
 }
 
 #[test]
+fn only_gaps_within_intact_originals_let_a_restore_continue() {
+    use MissingOriginals::{Lost, Unlisted};
+
+    let originals = [0..10, 10..20].map(|offsets| (Reason::Compacted, offsets));
+    let mut trash = trash(&originals, Some(0..30));
+    let source = copies(&trash)[0].source.unwrap();
+    let check = |trash: &PartitionTrash| {
+        [0..10, 10..20].map(|offsets| trash.missing_originals(Reason::Compacted, &source, offsets, 9))
+    };
+    assert_eq!(check(&trash), [Some(Unlisted); 2]);
+    trash.entries[1].entry.lacks_segments = true;
+    assert_eq!(check(&trash), [Some(Unlisted), Some(Lost)]);
+    trash.entries.truncate(1);
+    assert_eq!(check(&trash), [Some(Unlisted), Some(Lost)]);
+    trash.live = None;
+    trash.entries.push(held(3, Reason::TopicDeleted, 0..30));
+    assert_eq!(check(&trash), [Some(Unlisted), Some(Lost)]);
+}
+
+#[test]
 fn originals_without_files_are_a_gap() {
     let mut trash = trash(&[(Reason::Compacted, 10..20)], Some(0..30));
     trash.entries[0].entry.bytes = 0;
