@@ -12,7 +12,7 @@ use strom_broker_core::remote_log::{RemoteStorage, SegmentBatches};
 use strom_log::snapshot_stable_offset;
 use strom_object_store::Error as StoreError;
 use strom_proto::v1;
-use strom_records::{copied_producer_id, with_copied_producers};
+use strom_records::{NO_TIMESTAMP, copied_producer_id, with_copied_producers};
 use strom_remote_log::{
     IndexError, Manifest, ManifestWitness, SegmentId, SegmentIndexer, SegmentSlice, SegmentState, Upload,
     UploadedSegment,
@@ -135,7 +135,8 @@ impl ObjectRestore<'_> {
             };
             match copied {
                 Ok(mut copied) => {
-                    copied.segment.newest_ms = slice.segment.newest_ms;
+                    copied.segment.newest_ms =
+                        copy_newest_ms(copied.segment.newest_ms, slice.segment.newest_ms);
                     self.restores.progress().add_bytes(copied.segment.records_len);
                     manifest.append(&copied);
                 }
@@ -233,6 +234,11 @@ impl ObjectRestore<'_> {
     }
 }
 
+/// A slice may lack the newest record of its segment, and [`SegmentIndexer::matches`] compares the timestamps.
+fn copy_newest_ms(own_ms: i64, source_ms: i64) -> i64 {
+    if own_ms == NO_TIMESTAMP { source_ms } else { own_ms }
+}
+
 fn batches_of(source: &ManifestReader, slice: &SegmentSlice) -> SegmentBatches {
     SegmentBatches::new(source.store.clone(), &source.folder, slice.segment)
 }
@@ -312,6 +318,12 @@ mod tests {
     use strom_types::{LeaderEpoch, ProducerEpoch, ProducerId, TopicId};
 
     use super::*;
+
+    #[test]
+    fn only_a_copy_without_a_timestamp_inherits_one() {
+        assert_eq!(copy_newest_ms(5, 9), 5);
+        assert_eq!(copy_newest_ms(NO_TIMESTAMP, 9), 9);
+    }
 
     #[tokio::test]
     async fn a_rewritten_segment_keeps_its_aborted_transactions_without_the_original_producers() {
