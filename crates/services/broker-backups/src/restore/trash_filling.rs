@@ -102,7 +102,7 @@ impl<'a> TrashFilling<'a> {
             {
                 reported = Some(missing);
                 let detail = format!(
-                    "records from offset {} on may be compacted, because their originals have left the trash",
+                    "records from offset {} on may be compacted, because the trash lacks their originals",
                     at.offset
                 );
                 match missing {

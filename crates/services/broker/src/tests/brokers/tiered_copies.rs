@@ -11,7 +11,7 @@ use super::tiered_storage::{
 /// The object keeps its size.
 async fn damage(store: &ObjectStore, name: &str) {
     let mut content = store.get(name, u64::MAX).await.unwrap().to_vec();
-    content[4_096..8_192].fill(0);
+    content[4_096] ^= 1;
     store
         .delete(vec![name.to_owned()], DeletionReason::Requested)
         .await
@@ -108,7 +108,7 @@ async fn a_new_replica_copies_the_records_of_a_missing_segment() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_keep_the_records_that_their_leader_has_skipped_until_it_finds_their_segments() {
-    for fault in ["none", "missing", "zeros"] {
+    for fault in ["none", "missing", "damaged"] {
         let is_lost = fault != "none";
         let store = ObjectStore::in_memory();
         let cluster = start(&store, &[("local.retention.ms", "-1")]);
@@ -141,7 +141,7 @@ async fn followers_keep_the_records_that_their_leader_has_skipped_until_it_finds
         if is_lost {
             let lost = leader.remote().led(|log| log.segments()[1].id).unwrap();
             let name = PartitionFolder::new(CLUSTER, key(0)).name(lost.into());
-            if fault == "zeros" {
+            if fault == "damaged" {
                 damage(&store, &name).await;
             } else {
                 store.delete(vec![name], DeletionReason::Requested).await.unwrap();
