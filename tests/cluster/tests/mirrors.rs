@@ -91,7 +91,7 @@ async fn partitions(cluster: &Cluster) -> Option<Vec<MirrorPartition>> {
     Some(mirror.mirror_topics.into_iter().next()?.partitions)
 }
 
-/// Waits until the copy ends where the source does.
+/// Waits until the copy ends where the source does, and consumers can read all of it.
 async fn wait_copied(source: &Cluster, target: &Cluster) {
     let mut raw = RawClient::connect(&source.bootstrap()).await;
     let mut ends = Vec::new();
@@ -104,6 +104,14 @@ async fn wait_copied(source: &Cluster, target: &Cluster) {
         copied.eq(ends.iter().copied()).then_some(())
     })
     .await;
+    // A mirror reports its leader's log end, which the high watermark reaches later.
+    for (partition, end) in (0..).zip(ends) {
+        until("the copy is replicated", || async {
+            let mut raw = RawClient::connect(&target.bootstrap()).await;
+            (list_offset(&mut raw, TOPIC, partition, -1).await.offset == end).then_some(())
+        })
+        .await;
+    }
 }
 
 async fn committed(cluster: &Cluster) -> i64 {
@@ -164,13 +172,6 @@ async fn a_cluster_takes_over_the_topics_and_groups_of_another_one() {
     target.kill(broker(leader)).await;
     produce_values(&mut old, TOPIC, 0, &["d", "e"]).await;
     wait_copied(&source, &target).await;
-    for (partition, end) in [(0, 5), (1, 1)] {
-        until("the lease of the killed leader has ended", || async {
-            let mut new = RawClient::connect(&target.bootstrap()).await;
-            (list_offset(&mut new, TOPIC, partition, -1).await.offset == end).then_some(())
-        })
-        .await;
-    }
     assert_eq!(read(&target).await, read(&source).await);
 
     // A member gets the offset that the group has committed there.
