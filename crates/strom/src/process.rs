@@ -1,9 +1,12 @@
 //! Runs a node as a process: threads, signals, logging and the startup message.
 
 use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::time::Duration;
 
-use strom_node::{Environment, Node, NodeConfig};
+use strom_node::{Environment, Node, NodeConfig, NodeError};
+use strom_tasks::Shutdown;
 use strom_telemetry::TelemetryConfig;
 use tokio::runtime::Handle;
 
@@ -41,7 +44,32 @@ pub(crate) fn run(role: Role) -> Result<(), ProcessError> {
     for runtime in control.into_iter().chain([runtime]) {
         runtime.shutdown_timeout(Duration::from_millis(200));
     }
-    outcome.map_err(|error| error.with_obstacles(&obstacles))
+    match outcome {
+        Err(ProcessError::Node(NodeError::NeedsRestart(_))) => Err(restart().into()),
+        outcome => outcome.map_err(|error| error.with_obstacles(&obstacles)),
+    }
+}
+
+/// Replaces this process by a new one with the same arguments and process id. Returns only if that fails.
+fn restart() -> io::Error {
+    let mut words = std::env::args_os();
+    let mut command = match std::env::current_exe() {
+        Ok(path) => Command::new(path),
+        Err(error) => return error,
+    };
+    command.arg0(words.next().unwrap_or_default()).args(words).exec()
+}
+
+/// Returns a token that only signals trigger. A failed role triggers `shutdown`, too.
+fn stop_at_signals(shutdown: Shutdown) -> io::Result<Shutdown> {
+    let signalled = Shutdown::new();
+    strom_tasks::listen_for_signals(signalled.clone())?;
+    let signal = signalled.clone();
+    tokio::spawn(async move {
+        signal.cancelled().await;
+        shutdown.trigger(signal.reason().unwrap_or_default());
+    });
+    Ok(signalled)
 }
 
 async fn serve(
@@ -64,7 +92,7 @@ async fn serve(
         metrics_exporter: telemetry.metrics_exporter(),
         ..Environment::new(config.roles(), control)
     };
-    strom_tasks::listen_for_signals(environment.shutdown.clone())?;
+    let signalled = stop_at_signals(environment.shutdown.clone())?;
     let prints_startup_message = config.alone && config.gateway.is_some();
     let node_id = config.settings.node_id();
     let data_dir = config.data_dir.clone();
@@ -101,5 +129,8 @@ async fn serve(
         }
     };
     let (outcome, ()) = tokio::join!(running, startup);
-    Ok(outcome?)
+    match outcome {
+        Err(NodeError::NeedsRestart(_)) if signalled.is_triggered() => Ok(()),
+        outcome => Ok(outcome?),
+    }
 }

@@ -5,13 +5,13 @@ use std::ops::Range;
 use rdkafka::producer::FutureRecord;
 use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::wait_in_sync;
-use strom_cluster::requests::create_topic;
+use strom_cluster::requests::{create_topic, describe_topic};
 use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_grpc_client::Peers;
 use strom_node::recovery_client;
 use strom_proto::v1;
 use strom_testkit::{Cluster, Member, Wiring};
-use strom_types::{BrokerId, Identity};
+use strom_types::{BrokerId, ErrorCode, Identity};
 use tonic::{Code, Status};
 
 use crate::command_line::{strom, succeeds};
@@ -78,14 +78,19 @@ async fn call(
 }
 
 /// Waits for a plan with so many controllers, and confirms it.
-async fn recover(cluster: &Cluster, controllers: usize) -> v1::RecoveryPlan {
+async fn confirm_plan(cluster: &Cluster, controllers: usize) -> v1::RecoveryPlan {
     let peers = Peers::new();
     let proposed = until("a plan with all running nodes", || async {
         let plan = call(cluster, &peers, None).await.ok().flatten();
         plan.filter(|plan| plan.controllers.len() == controllers)
     })
     .await;
-    let plan = call(cluster, &peers, Some(proposed)).await.unwrap().unwrap();
+    call(cluster, &peers, Some(proposed)).await.unwrap().unwrap()
+}
+
+/// The same if no broker is lost.
+async fn recover(cluster: &Cluster, controllers: usize) -> v1::RecoveryPlan {
+    let plan = confirm_plan(cluster, controllers).await;
     assert!(
         plan.risks.is_empty() && plan.lost_brokers.is_empty() && !plan.lacks_metadata,
         "{plan:?}"
@@ -142,6 +147,43 @@ async fn empty_controllers_get_the_metadata_of_restarted_brokers() {
     }
     start_empty_controllers(&mut cluster).await;
     recover(&cluster, 3).await;
+    assert_recovered(&cluster, 3).await;
+}
+
+#[tokio::test]
+async fn an_empty_broker_that_reaches_empty_controllers_first_misleads_no_client() {
+    let mut cluster = start().await;
+    fill(&cluster).await;
+    cluster.kill_all().await;
+    cluster.wipe(Member::Broker(1));
+    start_empty_controllers(&mut cluster).await;
+    cluster.restart_broker(1).await;
+    cluster.restart(Member::Gateway(0)).await;
+    until("the empty cluster serves", || async {
+        let members = [Member::Broker(1), Member::Gateway(0)];
+        members
+            .iter()
+            .all(|member| cluster.unready(*member).is_empty())
+            .then_some(())
+    })
+    .await;
+    cluster.restart_broker(0).await;
+    until("the gateway no longer denies that the topic exists", || async {
+        let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+        let code = describe_topic(&mut raw, TOPIC, false).await.error_code;
+        (Some(code) == ErrorCode::LeaderNotAvailable.kafka_code()).then_some(())
+    })
+    .await;
+    assert_eq!(confirm_plan(&cluster, 3).await.lost_brokers, [1]);
+    until("the empty broker ends in order to start again", || async {
+        let logs = format!("{:?}", cluster.logs());
+        logs.contains("so its process starts again").then_some(())
+    })
+    .await;
+    cluster.kill_broker(1).await;
+    cluster.restart_broker(1).await;
+    cluster.wait_ready().await;
+    wait_in_sync(&cluster, TOPIC, BROKERS.into()).await;
     assert_recovered(&cluster, 3).await;
 }
 

@@ -182,6 +182,7 @@ fn update_brokers(
     newest: &Image,
     survey: &Survey,
 ) -> Result<(), ImageError> {
+    let lost = BTreeSet::from_iter(survey.lost_brokers(newest));
     for broker in newest.brokers() {
         let process = survey.brokers.get(&broker.id);
         if process.is_none_or(|process| process.reply.broker_epoch != broker.epoch.get()) {
@@ -190,6 +191,13 @@ fn update_brokers(
                 ..BrokerImage::clone(broker)
             };
             builder.push(Record::BrokerState(fenced.to_state_record()))?;
+        } else if lost.contains(&broker.id) {
+            // Emptied controllers have given the same epoch to a process with another disk. It must register again.
+            builder.push(Record::Broker(v1::BrokerRecord {
+                fenced: true,
+                broker_epoch: None,
+                ..broker.to_record()
+            }))?;
         }
     }
     let mut positions = newest.safeguards.directory_positions.clone();

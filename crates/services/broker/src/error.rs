@@ -30,6 +30,9 @@ pub enum BrokerError {
         a recovery of the cluster. After a recovery, start this broker again"
     )]
     Superseded(String),
+    /// The broker has taken part in the recovery, but had registered with controllers whose entries it gave up.
+    #[error("the recovered cluster lacks the registration of this broker, so its process starts again")]
+    RegistrationLost,
     /// Possible only while this broker was cut off: the controllers do not unregister a broker that sends heartbeats.
     #[error(
         "this broker was unregistered while the controllers could not reach it: restart it to register it again"

@@ -3,7 +3,7 @@
 
 mod allowed;
 
-pub(crate) use allowed::replace_unexpected_codes;
+pub(crate) use allowed::{make_refusals_retriable, replace_unexpected_codes};
 pub(crate) use strom_grpc_client::codes::{
     client_code, coordinator_call_code, coordinator_code, fetch_stream_code, partition_call_code,
     produce_stream_code, producer_id_code, read_call_code,

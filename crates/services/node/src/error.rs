@@ -18,6 +18,9 @@ pub enum NodeError {
     Broker(#[from] BrokerError),
     #[error(transparent)]
     Gateway(#[from] strom_gateway::BuildError),
+    /// The caller runs the node again.
+    #[error(transparent)]
+    NeedsRestart(SupervisorError),
     #[error(transparent)]
     Stopped(#[from] SupervisorError),
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strom_gateway::{KafkaListener, SchemaRegistryListener};
@@ -125,7 +126,7 @@ impl Node {
         serve_admin(&admin_stage, admin, &environment, token);
         probes.watch_runtime(&admin_stage);
         let start = RoleStarter::new(config, environment, admin_address);
-        let _local_services = start.local_services();
+        let (_local_services, needs_restart) = (start.local_services(), start.needs_restart.clone());
         let started = tokio::select! {
             // After this only the running roles hold references, so that a stopped role releases everything.
             started = start.run(&stages, kafka, schema_registry, grpc) => started,
@@ -139,7 +140,10 @@ impl Node {
         probes.set_started();
         let outcome = supervisor.run(deadline).await;
         info!(reason = shutdown.reason().unwrap_or_default(), "stopped");
-        Ok(outcome?)
+        outcome.map_err(|error| match needs_restart.load(Ordering::Relaxed) {
+            true => NodeError::NeedsRestart(error),
+            false => NodeError::Stopped(error),
+        })
     }
 }
 

@@ -3,9 +3,10 @@
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use strom_broker::{BrokerConfig, BrokerRecovery, make_starting_room};
+use strom_broker::{BrokerConfig, BrokerError, BrokerRecovery, make_starting_room};
 use strom_controller::{ControllerConfig, ControllerRecovery, MetadataLog};
 use strom_gateway::{GatewayConfig, KafkaListener, SchemaRegistryListener};
 use strom_grpc_client::{ControllerClient, LinkMonitor, Peers};
@@ -46,6 +47,8 @@ pub(crate) struct RoleStarter {
     peers: Peers,
     services: Services,
     broker_id: Option<BrokerId>,
+    /// Set if the broker has failed, and can register again after a restart.
+    pub(crate) needs_restart: Arc<AtomicBool>,
 }
 
 /// Breaks the reference cycle between the roles and the transports through which they call each other, when it is
@@ -67,6 +70,7 @@ impl RoleStarter {
             environment,
             admin_address,
             services: Services::default(),
+            needs_restart: Arc::default(),
         }
     }
 
@@ -262,7 +266,13 @@ impl RoleStarter {
         self.services.add(strom_broker::SERVICES, &app.routes());
         let metadata = app.metadata();
         self.follow_log_levels(stage, metadata.changes(), move || metadata.image());
-        stage.spawn("broker", OnFailure::Shutdown, move |stop| app.run(stop));
+        let needs_restart = self.needs_restart.clone();
+        stage.spawn("broker", OnFailure::Shutdown, move |stop| async move {
+            let outcome = Box::pin(app.run(stop)).await;
+            let is_lost = matches!(outcome, Err(BrokerError::RegistrationLost));
+            needs_restart.store(is_lost, Ordering::Relaxed);
+            outcome
+        });
         Ok(())
     }
 

@@ -43,12 +43,12 @@ pub(super) fn check_lasting(image: &Image, command: &Command) -> Result<(), Comm
             | Command::ChangeDelegationToken { .. }
             | Command::AllocateProducerIds(_)
     );
-    match image.safeguards.safe_mode {
-        Some(safe_mode) if is_of_client && safe_mode.cause() == Cause::LostMetadata => Err(refuse(
+    match is_of_client && image.safeguards.has_lost_metadata() {
+        true => Err(refuse(
             ErrorCode::ControllerUnavailable,
             "The controllers have lost metadata. Bring back their newest disks, or run: strom cluster recover",
         )),
-        _ => Ok(()),
+        false => Ok(()),
     }
 }
 
@@ -71,10 +71,7 @@ pub(super) fn check_position(
     seen: MetadataPosition,
 ) -> Result<Reply, CommandError> {
     let safeguards = &builder.image.safeguards;
-    let is_known = safeguards
-        .safe_mode
-        .is_some_and(|safe_mode| safe_mode.cause() == Cause::LostMetadata);
-    if !is_known && safeguards.lineage.contradicts(seen) {
+    if !safeguards.has_lost_metadata() && safeguards.lineage.contradicts(seen) {
         let safe_mode = v1::SafeMode {
             cause: Cause::LostMetadata.into(),
             broker_id: broker.get(),

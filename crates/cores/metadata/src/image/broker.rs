@@ -132,7 +132,7 @@ impl BrokerImage {
         })
     }
 
-    pub(super) fn to_record(&self) -> v1::BrokerRecord {
+    pub(crate) fn to_record(&self) -> v1::BrokerRecord {
         v1::BrokerRecord {
             broker_id: self.id.get(),
             incarnation: uuid_bytes(&self.incarnation),

@@ -73,6 +73,12 @@ impl Safeguards {
         self.safe_mode.is_some()
     }
 
+    /// Whether a broker has seen entries that this metadata lacks.
+    pub fn has_lost_metadata(&self) -> bool {
+        self.safe_mode
+            .is_some_and(|safe_mode| safe_mode.cause() == v1::safe_mode::Cause::LostMetadata)
+    }
+
     pub(crate) fn apply_object_store(
         &mut self,
         record: &v1::ObjectStoreRecord,

@@ -277,3 +277,31 @@ fn unknown_logs_become_topics_only_if_their_broker_has_seen_lost_entries() {
     let configs = world.image.config(&ConfigResource::Topic(topic_id(6))).unwrap();
     assert_eq!(configs["retention.ms"], "-1");
 }
+
+#[test]
+fn a_process_with_an_empty_disk_does_not_inherit_a_registration_with_the_same_epoch() {
+    let image = cluster(&[1, 2, 3]);
+    let running = |id: u8| v1::BrokerSurvey {
+        broker_epoch: image.broker(BrokerId(id.into())).unwrap().epoch.get(),
+        ..broker(id, &image, 5, 9)
+    };
+    let emptied = v1::BrokerSurvey {
+        metadata: None,
+        directory_positions: Vec::new(),
+        directories: vec![v1::DirectoryLogs {
+            directory_id: uuid_bytes(33),
+            ..Default::default()
+        }],
+        ..running(3)
+    };
+    let (plan, world) = recover(&image, [running(1), running(2), emptied], false);
+    assert_eq!(plan.lost_brokers, [3]);
+    for (id, keeps_epoch) in [(1, true), (2, true), (3, false)] {
+        let [before, after] = [&image, &world.image].map(|image| image.broker(BrokerId(id)).unwrap());
+        assert_eq!(
+            (before.epoch == after.epoch, !after.fenced),
+            (keeps_epoch, keeps_epoch),
+            "broker {id}"
+        );
+    }
+}

@@ -305,7 +305,10 @@ impl Heartbeat {
     /// The controllers no longer accept this broker epoch.
     fn ended(&self, error: ErrorCode) -> BrokerError {
         self.broker.context().revoke_lease();
+        let last_session = self.broker.context().committed_metadata().borrow().index;
+        let accepted_timeline = last_session.timeline().max(self.broker.epoch().timeline());
         match error {
+            _ if accepted_timeline < self.broker.dirs().promised_timeline() => BrokerError::RegistrationLost,
             ErrorCode::BrokerIdNotRegistered => BrokerError::Unregistered,
             error => BrokerError::Superseded(error.to_string()),
         }

@@ -12,7 +12,7 @@ use strom_types::{BrokerId, ErrorCode};
 use super::Access;
 use crate::any_response::AnyResponse;
 use crate::audit::AuditedRequest;
-use crate::error_codes::{kafka, replace_unexpected_codes};
+use crate::error_codes::{kafka, make_refusals_retriable, replace_unexpected_codes};
 use crate::gateway_state::GatewayState;
 use crate::net::{ConnectionInfo, Reply, ReplyFuture, RequestFailure, SMALL_REPLY_BYTES};
 use crate::slow_requests::record_error;
@@ -96,6 +96,9 @@ impl Call {
         response: &mut (impl AnyResponse + ?Sized),
         missing: Vec<usize>,
     ) -> Result<(Chunks, Vec<Gap>), RequestFailure> {
+        if self.gateway.metadata().peek().safeguards().has_lost_metadata() {
+            make_refusals_retriable(self.version, response);
+        }
         let metrics = self.gateway.metrics();
         metrics.count_replaced_codes(replace_unexpected_codes(self.version, response));
         record_error(metrics.count_errors(self.version, response));

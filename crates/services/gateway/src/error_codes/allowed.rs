@@ -8,7 +8,7 @@ mod replacement;
 use strom_kafka_codec::ApiKey;
 use strom_types::ErrorCode;
 
-pub(crate) use replacement::replace_unexpected_codes;
+pub(crate) use replacement::{make_refusals_retriable, replace_unexpected_codes};
 
 /// The codes of one API. NONE and UNKNOWN_SERVER_ERROR are always allowed.
 pub(crate) struct AllowedCodes {

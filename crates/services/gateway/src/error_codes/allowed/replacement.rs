@@ -57,3 +57,27 @@ pub(crate) fn replace_unexpected_codes(version: i16, response: &mut (impl AnyRes
     });
     unexpected
 }
+
+/// The answers that follow from the absence of a topic or an ACL.
+const REFUSALS: [ErrorCode; 6] = [
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::UnknownTopicId,
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::GroupAuthorizationFailed,
+    ErrorCode::TransactionalIdAuthorizationFailed,
+    ErrorCode::ClusterAuthorizationFailed,
+];
+
+/// Lets clients retry where they would give up, if the API has a code for that. Metadata that lacks entries does not prove
+/// that a topic or an ACL does not exist.
+pub(crate) fn make_refusals_retriable(version: i16, response: &mut (impl AnyResponse + ?Sized)) {
+    let Some(allowed) = AllowedCodes::of(response.api()) else {
+        return;
+    };
+    response.visit_codes(version, &mut |scope, code| {
+        let retriable = allowed.codes(scope).first().filter(|first| first.is_retriable());
+        if let Some(retriable) = retriable.filter(|_| REFUSALS.map(kafka).contains(code)) {
+            *code = kafka(*retriable);
+        }
+    });
+}

@@ -1,5 +1,7 @@
 use strom_kafka_codec::ErrorScope;
-use strom_kafka_codec::messages::{FetchResponse, HeartbeatResponse, SyncGroupResponse, fetch_response};
+use strom_kafka_codec::messages::{
+    DescribeAclsResponse, FetchResponse, HeartbeatResponse, SyncGroupResponse, fetch_response,
+};
 
 use super::*;
 use crate::api;
@@ -153,4 +155,26 @@ fn members_stay_while_their_group_is_loaded() {
     };
     replace_unexpected_codes(4, &mut heartbeat);
     assert_eq!(heartbeat.error_code, 0);
+}
+
+#[test]
+fn a_refusal_becomes_retriable_only_if_the_api_has_such_a_code() {
+    let code = crate::error_codes::kafka;
+    for (refusal, expected) in [
+        (ErrorCode::GroupAuthorizationFailed, ErrorCode::NotCoordinator),
+        (ErrorCode::IllegalGeneration, ErrorCode::IllegalGeneration),
+    ] {
+        let mut heartbeat = HeartbeatResponse {
+            error_code: code(refusal),
+            ..Default::default()
+        };
+        make_refusals_retriable(4, &mut heartbeat);
+        assert_eq!(heartbeat.error_code, code(expected));
+    }
+    let mut acls = DescribeAclsResponse {
+        error_code: code(ErrorCode::ClusterAuthorizationFailed),
+        ..Default::default()
+    };
+    make_refusals_retriable(3, &mut acls);
+    assert_eq!(acls.error_code, code(ErrorCode::ClusterAuthorizationFailed));
 }
