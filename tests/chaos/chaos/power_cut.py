@@ -68,7 +68,7 @@ def cut(cluster, rng):
     done = {"files": 0, "unsynced_files": 0, "unsynced_bytes": 0, "cut_bytes": 0, "garbage_files": 0, "holed_files": 0}
     for record in sorted(cluster.dir.glob("*.synced")):
         data_dir, synced = pathlib.Path(str(record)[: -len(".synced")]), synced_lengths(record)
-        for path in sorted(data_dir.rglob("*.log")):
+        for path in sorted([*data_dir.rglob("*.log"), *data_dir.rglob("*.trashed")]):
             facts = path.stat()
             low = min(synced.get(facts.st_ino, 0), facts.st_size)
             if os.environ.get("CHAOS_CUT_SYNCED") and data_dir.name.startswith("broker"):

@@ -12,6 +12,8 @@ use crate::entry::{EntryId, Reason, TrashEntry};
 pub const ROUTINE_MS: u64 = 3_600_000;
 /// Limits the memory and the inodes that one directory's trash uses.
 pub const ENTRIES_MAX: usize = 100_000;
+/// Only segments count as the size of the trash, but the folder of each entry takes a few blocks, too.
+const ENTRIES_ON_FULL_DISK_MAX: usize = 64;
 /// An entry has a folder and a file with its topic's name, and a segment has indexes.
 const INODES_PER_ENTRY: u64 = 2;
 const INODES_PER_SEGMENT: u64 = 3;
@@ -31,6 +33,11 @@ impl SpareSpace {
         (self.capacity / 5)
             .max(self.reserve.saturating_mul(2))
             .saturating_sub(self.available)
+    }
+
+    /// Whether no segment of a trash of this size may stay.
+    pub fn is_full(&self, trash_bytes: u64) -> bool {
+        self.available.saturating_add(trash_bytes) < self.reserve.saturating_mul(2)
     }
 
     /// How much of a trash of this size must go. A nearly full disk still keeps a small topic.
@@ -69,16 +76,6 @@ impl StoredEntry {
         }
         entry.bytes = self.segments.values().sum();
         Some(entry)
-    }
-
-    /// The segments that must exist, if the entry has once had `received`. Evictions take only the first ones.
-    pub fn expected_segments(&self, received: &BTreeSet<Offset>) -> BTreeSet<Offset> {
-        let first = self.segments.keys().next().copied().unwrap_or(Offset::MIN);
-        received
-            .range(first..)
-            .chain(self.segments.keys())
-            .copied()
-            .collect()
     }
 
     /// The steps that remove the entry from its front. The last segment goes with the entry.
@@ -309,10 +306,11 @@ impl TrashContents {
     }
 
     /// How many entries must go, because there are too many or the file system lacks inodes.
-    pub fn surplus_entries(&self, inodes: Option<SpareSpace>) -> usize {
+    pub fn surplus_entries(&self, inodes: Option<SpareSpace>, is_disk_full: bool) -> usize {
         let count = self.entries.len();
         // Somewhat more, so that not every new entry causes a check.
         let above_limit = match count > ENTRIES_MAX {
+            _ if is_disk_full => count.saturating_sub(ENTRIES_ON_FULL_DISK_MAX),
             true => count - ENTRIES_MAX + ENTRIES_MAX / 100,
             false => 0,
         };

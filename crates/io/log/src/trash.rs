@@ -108,6 +108,8 @@ struct TrashState {
     config_changes: HashMap<TopicId, u64>,
     defaults: defaults::RetentionDefaults,
     stored_uptime_ms: Option<u64>,
+    /// The disk reserve that was last in force. A dynamic value is unknown at a start.
+    stored_reserve: Option<u64>,
     /// The uptime at which the deadlines are checked next.
     next_check_ms: u64,
 }
@@ -118,6 +120,7 @@ impl TrashState {
             .filter(|entry| found.is_dir && self.contents.get(entry.id).is_none());
         let purge = names::parse_purge(&found.name).filter(|(scope, _)| !self.purges.contains_key(&scope.id));
         let uptime_ms = names::parse_uptime(&found.name).filter(|_| self.stored_uptime_ms.is_none());
+        let reserve = names::parse_reserve(&found.name).filter(|_| self.stored_reserve.is_none());
         let cut = names::parse_evicted_cut(&found.name)
             .filter(|cut| !self.evicted_cuts.contains_key(&cut.partition));
         if let Some(entry) = entry {
@@ -133,6 +136,8 @@ impl TrashState {
             self.evicted_cuts.insert(cut.partition, cut);
         } else if uptime_ms.is_some() {
             self.stored_uptime_ms = uptime_ms;
+        } else if reserve.is_some() {
+            self.stored_reserve = reserve;
         } else if !self.defaults.load(&found.name) {
             self.leftovers.push(found);
         }

@@ -365,8 +365,10 @@ fn a_missing_segment_is_an_error_and_a_damaged_entry_is_removed() {
     dir.trash_logs(&[(id(0), DELETED)]).unwrap();
     let trash = root().join("trash.deleted");
     let folder = trash.join(&disk.list(&trash).unwrap()[0].name);
-    disk.remove_file(&folder.join(format!("{:020}.log", 6))).unwrap();
-    read(&dir, &dir.trash().entries()[0].0).unwrap_err();
+    let (entry, _) = dir.trash().entries().remove(0);
+    disk.remove_file(&folder.join(format!("{:020}.trashed", 6)))
+        .unwrap();
+    read(&dir, &entry).unwrap_err();
     disk.rename(&folder, &folder.with_extension("0")).unwrap();
     let disk = disk.after_kill();
     on(&disk, manual()).0.housekeep().unwrap();

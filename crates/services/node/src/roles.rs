@@ -85,10 +85,8 @@ impl RoleStarter {
         schema_registry: Option<SchemaRegistryListener>,
         grpc: Option<GrpcListener>,
     ) -> Result<(), NodeError> {
-        if let Some(broker) = &self.config.broker {
-            for dir in &broker.data_dirs {
-                make_starting_room(dir, broker.disk_reserve_bytes);
-            }
+        for dir in self.config.broker.iter().flat_map(|broker| &broker.data_dirs) {
+            make_starting_room(dir);
         }
         if let Some(listener) = grpc {
             self.serve_grpc(listener, &stages.grpc);

@@ -152,6 +152,8 @@ fn best<'a>(
         let latest_end = ((is_intact || !is_complete) && reason == Reason::TopicDeleted).then_some(end);
         let is_tried =
             layout.is_some_and(|layout| layout.tried_sources.contains(&(copy.partition, source.broker_id)));
+        // A follower's originals may have been compacted by its leader already.
+        let originals = (reason == Reason::Compacted).then_some(copy.restored_bytes);
         let turn = Reverse((load.get(&source.broker_id).copied(), source.broker_id));
         (
             !is_evicted(copy),
@@ -162,6 +164,7 @@ fn best<'a>(
             !copy.has_gaps,
             !copy.may_mix_histories,
             !is_tried,
+            originals,
             end,
             turn,
         )

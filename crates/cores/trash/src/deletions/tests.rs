@@ -216,3 +216,14 @@ fn an_evicted_partition_is_a_loss_unless_another_replica_has_it() {
     }
     assert!(trash.deletions()[0].sources.losses.is_empty());
 }
+
+#[test]
+fn compaction_is_undone_from_the_replica_with_the_most_originals() {
+    for fuller in [1, 2] {
+        let copies = [1, 2].map(|broker| TrashCopy {
+            restored_bytes: if broker == fuller { 900 } else { 300 },
+            ..copy(3, Reason::Compacted, 0, broker, 0..20)
+        });
+        assert_eq!(brokers(&inventory(1, copies.into()).deletions()[0]), [fuller]);
+    }
+}

@@ -88,7 +88,20 @@ fn a_lack_of_inodes_evicts_entries_with_a_margin() {
             available,
             reserve: 0,
         };
-        assert_eq!(contents.surplus_entries(Some(inodes)), surplus);
+        assert_eq!(contents.surplus_entries(Some(inodes), false), surplus);
+    }
+}
+
+#[test]
+fn a_full_disk_keeps_only_a_few_entries_without_segments() {
+    let contents = contents(&[(0, Reason::TopicDeleted, 0, 0); 100]);
+    for (available, surplus) in [(2_000, 0), (1_999, 100 - ENTRIES_ON_FULL_DISK_MAX)] {
+        let space = SpareSpace {
+            capacity: 100_000,
+            available,
+            reserve: 1_000,
+        };
+        assert_eq!(contents.surplus_entries(None, space.is_full(0)), surplus);
     }
 }
 
@@ -131,14 +144,4 @@ fn a_restore_needs_room_for_its_part_of_the_largest_segment() {
     let needed =
         [0..30, 18..30, 20..30, 40..50].map(|offsets| contents.restore_step_bytes(partition, &offsets));
     assert_eq!(needed, [500, 100, 10, 0]);
-}
-
-#[test]
-fn evicted_segments_are_not_expected() {
-    let contents = contents(&[(0, Reason::TopicDeleted, 10, 30)]);
-    let stored = contents.get(EntryId(1)).unwrap();
-    assert_eq!(
-        stored.expected_segments(&BTreeSet::from([0, 15, 20])),
-        BTreeSet::from([10, 15, 20])
-    );
 }

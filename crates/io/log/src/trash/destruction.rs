@@ -7,6 +7,7 @@ use std::path::Path;
 
 use strom_types::Offset;
 
+use super::names;
 use crate::segment::SegmentFile;
 use crate::storage::{Storage, StorageFile, ignore_missing};
 
@@ -22,6 +23,13 @@ pub(super) fn destroy_segment(storage: &dyn Storage, dir: &Path, base: Offset) -
     SegmentFile::ALL
         .iter()
         .try_for_each(|kind| destroy_file(storage, &kind.path(dir, base)))
+}
+
+/// The mark goes first, because a mark without its segment shows a loss.
+pub(super) fn destroy_trashed_segment(storage: &dyn Storage, folder: &Path, base: Offset) -> io::Result<()> {
+    let unmarked = destroy_file(storage, &names::segment_mark(folder, base));
+    destroy_file(storage, &names::segment(folder, base))?;
+    destroy_segment(storage, folder, base).and(unmarked)
 }
 
 /// Cuts a segment off at this position.

@@ -1,4 +1,6 @@
-//! Remembers the partitions whose expired records were all evicted early. They would look as if they had lost nothing.
+//! Remembers the deleted records that were evicted early. Otherwise, what is left of them would look complete.
+
+use std::io;
 
 use strom_trash::eviction::{EvictedCut, Eviction};
 use strom_types::TopicIdPartition;
@@ -25,28 +27,40 @@ impl Trash {
         self.state.lock().evicted_cuts.keys().copied().collect()
     }
 
-    /// Calls `carry_out` without a lock, and returns its result.
-    pub(super) fn remember_cut(&self, eviction: &Eviction, carry_out: impl FnOnce() -> u64) -> u64 {
+    /// Records the gap that the eviction leaves. Calls `carry_out` without a lock, and returns its result.
+    pub(super) fn remember_gap(&self, eviction: &Eviction, carry_out: impl FnOnce() -> u64) -> u64 {
         let mut state = self.state.lock();
+        let rest = state.contents.left_incomplete_by(eviction);
         let cut = state.contents.last_cut_taken_by(eviction);
         let old = cut.and_then(|cut| state.evicted_cuts.insert(cut.partition, cut));
         drop(state);
+        if let Some((id, folder)) = rest.and_then(|id| Some((id, self.folder_of(id)?))) {
+            self.record_eviction(id);
+            let mark = folder.join(names::EVICTION_MARK);
+            return with_mark(|| self.storage.open(&mark, true).map(drop), carry_out);
+        }
         match cut {
             Some(cut) if old != Some(cut) => self.mark_cut(old.as_ref(), &cut, carry_out),
             _ => carry_out(),
         }
     }
 
-    /// The marker comes first, because the process may crash. A full disk has room for it only afterwards.
     fn mark_cut(&self, old: Option<&EvictedCut>, cut: &EvictedCut, carry_out: impl FnOnce() -> u64) -> u64 {
-        let write = || self.set_marker(old.map(names::evicted_cut), &names::evicted_cut(cut));
-        let written = write();
-        let bytes = carry_out();
-        if let Err(error) = written.or_else(|_| write()) {
-            tracing::warn!(partition = %cut.partition, %error, "cannot record an eviction from the trash");
-        }
-        bytes
+        with_mark(
+            || self.set_marker(old.map(names::evicted_cut), &names::evicted_cut(cut)),
+            carry_out,
+        )
     }
+}
+
+/// The mark comes first, because the process may crash. A full disk has room for it only afterwards.
+fn with_mark(write: impl Fn() -> io::Result<()>, carry_out: impl FnOnce() -> u64) -> u64 {
+    let written = write();
+    let bytes = carry_out();
+    if let Err(error) = written.or_else(|_| write()) {
+        tracing::warn!(%error, "cannot record an eviction from the trash");
+    }
+    bytes
 }
 
 #[cfg(test)]

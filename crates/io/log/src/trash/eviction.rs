@@ -7,7 +7,7 @@ use strom_trash::EntryId;
 use strom_trash::eviction::{Eviction, EvictionGoal, ROUTINE_MS, RankedEntry, SpareSpace};
 use strom_types::{Offset, TopicIdPartition};
 
-use super::destruction::{destroy_dir, destroy_file, destroy_segment};
+use super::destruction::{destroy_dir, destroy_file, destroy_trashed_segment};
 use super::{Trash, names};
 use crate::error::is_disk_full;
 use crate::partition_dirs::TRASH_SUFFIX;
@@ -19,6 +19,8 @@ const CHECK_EVERY_MS: u64 = 30_000;
 const ENTRIES_PER_PAUSE_MS: u64 = 5;
 /// A write that finds the disk full evicts this much at a time, or a sixteenth of a small trash.
 const RECLAIM_BYTES: u64 = 16 << 20;
+/// A controller on the same disk needs some room to start, whatever the reserve.
+const STARTING_RESERVE_MIN: u64 = 2 << 20;
 
 impl Trash {
     fn space(&self, reserve: u64) -> io::Result<SpareSpace> {
@@ -29,13 +31,14 @@ impl Trash {
         })
     }
 
-    fn surplus_entries(&self) -> usize {
+    fn surplus_entries(&self, space: Option<SpareSpace>) -> usize {
         let inodes = self.storage.inodes().map(|(available, capacity)| SpareSpace {
             capacity,
             available,
             reserve: 0,
         });
-        self.state.lock().contents.surplus_entries(inodes.ok())
+        let is_full = space.is_some_and(|space| space.is_full(self.bytes()));
+        self.state.lock().contents.surplus_entries(inodes.ok(), is_full)
     }
 
     /// Whether a new file leaves the reserve alone, and could stay once all older entries are evicted.
@@ -106,6 +109,14 @@ impl Trash {
         if is_enabled {
             self.store_defaults(now);
         }
+        if has_all_pins && count > 0 {
+            self.store_reserve(reserve);
+        }
+        let reserve = if has_all_pins {
+            reserve
+        } else {
+            self.starting_reserve(reserve)
+        };
         let space = (is_enabled || count > 0)
             .then(|| self.space(reserve))
             .and_then(Result::ok);
@@ -115,7 +126,7 @@ impl Trash {
             uptime_ms: policy.as_ref().map(|_| now),
             is_paused: policy.is_some_and(|policy| policy.is_paused),
             bytes: space.map_or(0, |space| space.excess_with_margin(self.free_bytes())),
-            entries: if count > 0 { self.surplus_entries() } else { 0 },
+            entries: if count > 0 { self.surplus_entries(space) } else { 0 },
             ignores_pins: false,
         };
         if has_all_pins && (is_due || goal.bytes > 0 || goal.entries > 0) {
@@ -143,6 +154,25 @@ impl Trash {
             self.reclaim();
         }
         self.drop_cached_pages();
+    }
+
+    /// The reserve to keep until the pins are known. A higher one than before would evict the source of a running restore.
+    pub(crate) fn starting_reserve(&self, configured: u64) -> u64 {
+        let stored = self.state.lock().stored_reserve;
+        stored.map_or(configured, |stored| {
+            stored.max(STARTING_RESERVE_MIN).min(configured)
+        })
+    }
+
+    fn store_reserve(&self, reserve: u64) {
+        let stored = self.state.lock().stored_reserve;
+        if stored != Some(reserve)
+            && self
+                .set_marker(stored.map(names::reserve), &names::reserve(reserve))
+                .is_ok()
+        {
+            self.state.lock().stored_reserve = Some(reserve);
+        }
     }
 
     fn schedule_check(&self, now: u64) {
@@ -199,12 +229,7 @@ impl Trash {
         for eviction in &evictions {
             // A restore may have begun meanwhile.
             if goal.ignores_pins || !self.state.lock().contents.is_pinned(eviction) {
-                let rest = self.state.lock().contents.left_incomplete_by(eviction);
-                let bytes = self.remember_cut(eviction, || self.carry_out(eviction));
-                if let Some((id, folder)) = rest.and_then(|id| Some((id, self.folder_of(id)?))) {
-                    self.record_eviction(id);
-                    let _ = self.storage.open(&folder.join(names::EVICTION_MARK), true);
-                }
+                let bytes = self.remember_gap(eviction, || self.carry_out(eviction));
                 early_bytes += if eviction.is_early { bytes } else { 0 };
             }
             if self.is_stopped.load(Ordering::Relaxed) {
@@ -229,7 +254,7 @@ impl Trash {
         let Some((bytes, folder)) = taken else {
             return 0;
         };
-        if let Err(error) = destroy_segment(&*self.storage, &folder, base) {
+        if let Err(error) = destroy_trashed_segment(&*self.storage, &folder, base) {
             tracing::warn!(path = %folder.display(), %error, "cannot remove a segment from the trash");
         }
         self.bytes.fetch_sub(bytes, Ordering::Relaxed);

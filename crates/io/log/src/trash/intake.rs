@@ -11,12 +11,12 @@ use strom_trash::{EntryId, Reason, TrashEntry};
 use strom_types::{LeaderEpoch, Offset, TopicIdPartition, WallMs, validate_topic_name};
 
 use super::destruction::{destroy_file, destroy_segment};
-use super::names::{EVICTION_MARK, PARTIAL_FILE, SEGMENT_MARK, TOPIC_SUFFIX};
+use super::names::{self, EVICTION_MARK, PARTIAL_FILE, SEGMENT_EXTENSION, SEGMENT_MARK, TOPIC_SUFFIX};
 use super::{Disposal, INDEX_BITS, Trash, TrashState, list_if_exists, unix_ms};
 use crate::error::is_out_of_handles;
 use crate::partition_dirs::{TRASH_SUFFIX, read_topic_in};
 use crate::segment::{SegmentFile, offset_of_name};
-use crate::storage::{StorageFile, copy_range, ignore_missing};
+use crate::storage::{DirEntry, StorageFile, copy_range, ignore_missing};
 
 /// Records that leave a log.
 #[derive(Clone, Debug)]
@@ -165,7 +165,7 @@ impl Trash {
             .contents
             .get(id)
             .filter(|stored| !stored.segments.contains_key(&base));
-        let Some(to) = stored.map(|stored| SegmentFile::Log.path(&self.folder(&stored.entry), base)) else {
+        let Some(to) = stored.map(|stored| names::segment(&self.folder(&stored.entry), base)) else {
             return Ok(false);
         };
         drop(state);
@@ -258,10 +258,14 @@ impl Trash {
 
     fn measure_entry(&self, id: EntryId, folder: &Path) -> io::Result<()> {
         let mut topic = None;
-        let files = list_if_exists(&*self.storage, folder)?;
+        let mut files = list_if_exists(&*self.storage, folder)?;
+        let renamed = self.rename_segments(folder, &mut files);
         for file in files.iter().filter(|file| !file.is_dir) {
             let path = folder.join(&file.name);
-            if let Some(base) = offset_of_name(&file.name, "log") {
+            // A segment that could not be renamed cannot be read, but its bytes count.
+            if let Some(base) =
+                offset_of_name(&file.name, SEGMENT_EXTENSION).or(offset_of_name(&file.name, "log"))
+            {
                 let size = self.storage.open(&path, false).and_then(|file| file.size());
                 let mut state = self.state.lock();
                 ignore_missing(size.map(|size| self.record_segment(&mut state, id, base, size)))?;
@@ -284,6 +288,18 @@ impl Trash {
             && let Some(stored) = self.state.lock().contents.get_mut(id)
         {
             stored.entry.topic = topic;
+        }
+        renamed
+    }
+
+    /// Gives the segments of a whole log their names in the trash, also in `files`.
+    fn rename_segments(&self, folder: &Path, files: &mut [DirEntry]) -> io::Result<()> {
+        for file in files {
+            if let Some(base) = offset_of_name(&file.name, "log") {
+                self.storage
+                    .rename(&folder.join(&file.name), &names::segment(folder, base))?;
+                file.name = format!("{base:020}.{SEGMENT_EXTENSION}");
+            }
         }
         Ok(())
     }

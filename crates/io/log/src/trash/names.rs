@@ -1,12 +1,13 @@
 //! The names in the trash's folder, which contain all of its state. Unlike a file's contents, a name is never torn, and
 //! needs neither a sync nor a free block.
 
+use std::path::{Path, PathBuf};
 use std::str::{FromStr, Split};
 
 use strom_trash::eviction::EvictedCut;
 use strom_trash::purges::PurgeScope;
 use strom_trash::{EntryId, Reason, TrashEntry};
-use strom_types::{LeaderEpoch, TopicId, WallMs};
+use strom_types::{LeaderEpoch, Offset, TopicId, WallMs};
 
 /// Follows the topic's name, in the name of an empty file in each entry. Together they have at most 255 bytes.
 pub(super) const TOPIC_SUFFIX: &str = ".topic";
@@ -16,6 +17,16 @@ pub(super) const PARTIAL_FILE: &str = "partial";
 pub(super) const EVICTION_MARK: &str = "follows-eviction";
 /// The extension of an empty file that is named after a segment of its entry.
 pub(super) const SEGMENT_MARK: &str = "received";
+/// The extension of a segment's records. Scripts that look for `.log` files must not take them for live ones.
+pub(super) const SEGMENT_EXTENSION: &str = "trashed";
+
+pub(super) fn segment(folder: &Path, base: Offset) -> PathBuf {
+    folder.join(format!("{base:020}.{SEGMENT_EXTENSION}"))
+}
+
+pub(super) fn segment_mark(folder: &Path, base: Offset) -> PathBuf {
+    segment(folder, base).with_extension(SEGMENT_MARK)
+}
 
 fn with_crc(text: &str) -> String {
     format!("{text}.{:08x}", crc32c::crc32c(text.as_bytes()))
@@ -120,6 +131,14 @@ pub(super) fn uptime(uptime_ms: u64) -> String {
 
 pub(super) fn parse_uptime(name: &str) -> Option<u64> {
     next(&mut fields(name, "uptime")?)
+}
+
+pub(super) fn reserve(bytes: u64) -> String {
+    with_crc(&format!("reserve.{bytes}"))
+}
+
+pub(super) fn parse_reserve(name: &str) -> Option<u64> {
+    next(&mut fields(name, "reserve")?)
 }
 
 pub(super) fn defaults(checksum: u32) -> String {

@@ -14,7 +14,6 @@ use super::destruction::destroy_dir;
 use super::reading::{READ_BYTES, next_batch};
 use super::{Trash, TrashState, list_if_exists, names, unix_ms};
 use crate::batch_reader::BatchReader;
-use crate::segment::SegmentFile;
 use crate::storage::{DirEntry, StorageFile, write_all_at};
 
 /// Number of finished purges that are remembered although the metadata lacks them. Older metadata may have them.
@@ -240,7 +239,7 @@ impl Trash {
         let Some(folder) = self.folder_of(id) else {
             return Ok(true);
         };
-        let path = SegmentFile::Log.path(&folder, base);
+        let path = names::segment(&folder, base);
         // The next start removes a file with this name.
         let staged = path.with_extension("deleted");
         let old = self.storage.open(&path, false)?;

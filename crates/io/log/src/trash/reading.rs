@@ -9,7 +9,7 @@ use strom_records::{Batch, BatchHeader, HEADER_LEN};
 use strom_trash::{EntryId, Reason, TrashEntry};
 use strom_types::{LeaderEpoch, Offset};
 
-use super::Trash;
+use super::{Trash, names};
 use crate::batch_reader::{BatchOrder, BatchReader, ReadFault};
 use crate::batch_search::next_intact_batch;
 use crate::error::LogError;
@@ -51,9 +51,9 @@ impl Trash {
             .filter(|at| at.offset <= offsets.start)
             .map_or(0, |at| at.segment_base);
         let read = |base_min: Offset| {
-            for (folder, segment) in self.segments_with(entry, offsets.start, log)? {
+            for (path, segment) in self.segments_with(entry, offsets.start, log)? {
                 if segment.start >= base_min
-                    && let Some(records) = self.read_segment(entry, &folder, &segment, &offsets)?
+                    && let Some(records) = self.read_segment(entry, &path, &segment, &offsets)?
                 {
                     return Ok(records);
                 }
@@ -73,7 +73,7 @@ impl Trash {
             })
     }
 
-    /// The segments that may have the offset, oldest copy first, each with its base offset and a limit for its end.
+    /// The files that may have the offset, oldest copy first, each with its base offset and a limit for its end.
     fn segments_with(
         &self,
         entry: &TrashEntry,
@@ -89,8 +89,12 @@ impl Trash {
                 && let Some((base, _)) = stored.segments.range(..=offset).next_back()
             {
                 let next = stored.segments.range(offset + 1..).next();
-                let end = next.map_or(stored.entry.log_end, |(next, _)| *next);
-                segments.push((self.folder(&stored.entry), *base..end));
+                let last_end = match stored.entry.reason {
+                    Reason::Compacted => stored.entry.offsets.end,
+                    _ => stored.entry.log_end,
+                };
+                let end = next.map_or(last_end, |(next, _)| *next);
+                segments.push((names::segment(&self.folder(&stored.entry), *base), *base..end));
             }
         }
         let bases = match is_shared.then(|| segment_bases(&*self.storage, log)) {
@@ -106,7 +110,7 @@ impl Trash {
             bases
                 .iter()
                 .rfind(|base| **base <= offset)
-                .map(|base| (log.to_owned(), *base..end)),
+                .map(|base| (SegmentFile::Log.path(log, *base), *base..end)),
         );
         Ok(segments)
     }
@@ -115,13 +119,11 @@ impl Trash {
     fn read_segment(
         &self,
         entry: &TrashEntry,
-        folder: &Path,
+        path: &Path,
         segment: &Range<Offset>,
         offsets: &Range<Offset>,
     ) -> io::Result<Option<Bytes>> {
-        let file = self
-            .storage
-            .open(&SegmentFile::Log.path(folder, segment.start), false)?;
+        let file = self.storage.open(path, false)?;
         let size = file.size()?;
         let cursor = self.state.lock().cursors.get(&entry.id).copied();
         let cursor = cursor.filter(|at| {

@@ -9,9 +9,9 @@ use std::time::Instant;
 use strom_trash::EntryId;
 use strom_types::Offset;
 
-use super::names::SEGMENT_MARK;
+use super::names::{self, SEGMENT_EXTENSION, SEGMENT_MARK};
 use super::{Trash, list_if_exists};
-use crate::segment::{SegmentFile, offset_of_name};
+use crate::segment::offset_of_name;
 use crate::storage::DirEntry;
 
 impl Trash {
@@ -49,26 +49,19 @@ impl Trash {
 
     /// `files` are those in the entry's folder. The caller holds `turn`.
     pub(super) fn has_segments(&self, id: EntryId, folder: &Path, files: &[DirEntry]) -> bool {
-        let (marks, found) = (bases(files, SEGMENT_MARK), bases(files, "log"));
-        let expected = self
-            .state
-            .lock()
-            .contents
-            .get(id)
-            .map(|stored| stored.expected_segments(&marks));
+        let (mut expected, found) = (bases(files, SEGMENT_MARK), bases(files, SEGMENT_EXTENSION));
+        if let Some(stored) = self.state.lock().contents.get(id) {
+            expected.extend(stored.segments.keys());
+        }
         // A segment may have arrived during the listing.
-        let exists = |base: &Offset| {
-            self.storage
-                .open(&SegmentFile::Log.path(folder, *base), false)
-                .is_ok()
-        };
-        expected.unwrap_or_default().difference(&found).all(exists)
+        let exists = |base: &Offset| self.storage.open(&names::segment(folder, *base), false).is_ok();
+        expected.difference(&found).all(exists)
     }
 
     /// Marks the segments of a whole log. The entry's start shows whether the first one is missing.
     pub(super) fn mark_segments(&self, folder: &Path, files: &[DirEntry]) -> io::Result<()> {
         let marks = bases(files, SEGMENT_MARK);
-        bases(files, "log")
+        bases(files, SEGMENT_EXTENSION)
             .into_iter()
             .skip(1)
             .filter(|base| !marks.contains(base))
@@ -77,7 +70,7 @@ impl Trash {
 
     pub(super) fn mark_segment(&self, folder: &Path, base: Offset) -> io::Result<()> {
         self.storage
-            .open(&folder.join(format!("{base:020}.{SEGMENT_MARK}")), true)
+            .open(&names::segment_mark(folder, base), true)
             .map(drop)
     }
 }

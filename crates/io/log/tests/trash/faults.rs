@@ -30,7 +30,7 @@ fn lost_originals_stay_listed_and_cannot_be_read() {
     assert!(compact(&log));
     let trash = root().join("trash.deleted");
     for folder in disk.list(&trash).unwrap() {
-        let _ = disk.remove_file(&trash.join(&folder.name).join(format!("{:020}.log", 6)));
+        let _ = disk.remove_file(&trash.join(&folder.name).join(format!("{:020}.trashed", 6)));
     }
     let (dir, _) = on(&disk.after_kill(), with_wal());
     let (entry, _) = dir.trash().entries().remove(1);
@@ -40,20 +40,33 @@ fn lost_originals_stay_listed_and_cannot_be_read() {
 
 #[test]
 fn a_missing_segment_is_noticed_before_and_after_a_restart() {
-    for (is_whole, base) in [(true, 6), (true, 18), (false, 6)] {
+    use Reason::{StartAdvanced, TopicDeleted, Truncated};
+    for (reason, base) in [
+        (TopicDeleted, 6),
+        (TopicDeleted, 18),
+        (Truncated, 6),
+        (StartAdvanced, 0),
+    ] {
         let (disk, dir, log) = filled();
-        if is_whole {
-            dir.trash_logs(&[(id(0), DELETED)]).unwrap();
-        } else {
-            log.truncate_to(2).unwrap();
+        match reason {
+            TopicDeleted => dir.trash_logs(&[(id(0), DELETED)]).unwrap(),
+            Truncated => assert_eq!(log.truncate_to(2).unwrap(), 2),
+            _ => {
+                log.set_log_start_offset(12).unwrap();
+                dir.housekeep().unwrap();
+            }
         }
         let lacks_segments = |dir: &LogDir| dir.trash().entries()[0].0.lacks_segments;
         let deadline = Instant::now() + Duration::from_secs(60);
         dir.trash().check_segments(None, deadline);
         assert!(!lacks_segments(&dir));
         let trash = root().join("trash.deleted");
-        let folder = trash.join(&disk.list(&trash).unwrap()[0].name);
-        disk.remove_file(&folder.join(format!("{base:020}.log"))).unwrap();
+        let folder = disk.list(&trash).unwrap().into_iter().find(|found| found.is_dir);
+        let folder = trash.join(folder.unwrap().name);
+        let files = disk.list(&folder).unwrap();
+        assert!(files.iter().all(|file| !file.name.contains(".log")), "{files:?}");
+        disk.remove_file(&folder.join(format!("{base:020}.trashed")))
+            .unwrap();
         dir.trash().check_segments(Some("orders"), deadline);
         assert!(lacks_segments(&dir));
         assert!(lacks_segments(&on(&disk.after_kill(), with_wal()).0));
@@ -133,7 +146,7 @@ fn a_full_disk_gets_room_to_start_unless_its_directory_is_in_use() {
     for (disk, is_in_use) in [(disk.after_kill(), false), (disk.clone(), true)] {
         for free in [1 << 20, 0] {
             disk.set_capacity(disk.used_bytes() + free);
-            make_starting_room_on(Arc::new(disk.clone()), &root(), u64::MAX).unwrap();
+            make_starting_room_on(Arc::new(disk.clone()), &root()).unwrap();
             assert_eq!(grep(&disk, &root(), 0), is_in_use || free > 0);
         }
     }
@@ -164,15 +177,45 @@ fn a_start_evicts_nothing_while_a_lowered_reserve_is_free() {
     let (dir, _) = on(&disk, manual());
     fill(&dir, 0);
     dir.trash_logs(&[(id(0), DELETED)]).unwrap();
-    for free in [10, 0] {
-        let disk = disk.after_kill();
-        disk.set_capacity(disk.used_bytes() + free);
-        let reserve = if free > 0 {
-            free
-        } else {
-            LogDirConfig::default().disk_reserve_bytes
-        };
-        make_starting_room_on(Arc::new(disk.clone()), &root(), reserve).unwrap();
-        assert_eq!(grep(&disk, &root(), 0), free > 0);
-    }
+    dir.housekeep().unwrap();
+    // The last process had no reserve. This one learns that only from the metadata.
+    let disk = disk.after_kill();
+    let other_file = disk.open(&root().join("other"), true).unwrap();
+    other_file.set_len(60 << 20).unwrap();
+    disk.set_capacity(disk.used_bytes() + (2 << 20));
+    make_starting_room_on(Arc::new(disk.clone()), &root()).unwrap();
+    let starting = LogDirConfig {
+        awaits_trash_pins: true,
+        disk_reserve_bytes: 6 << 20,
+        ..manual()
+    };
+    let (dir, _) = on(&disk, starting);
+    dir.housekeep().unwrap();
+    assert_eq!(listed(&dir), [(Reason::TopicDeleted, 0..22)]);
+}
+
+#[test]
+fn originals_are_not_read_at_a_changed_offset() {
+    let (disk, dir, log) = filled();
+    dir.housekeep().unwrap();
+    assert!(compact(&log));
+    let (entry, _) = dir.trash().entries().remove(0);
+    let trash = root().join("trash.deleted");
+    let folders = disk
+        .list(&trash)
+        .unwrap()
+        .into_iter()
+        .filter(|found| found.is_dir);
+    let mut paths = folders.map(|folder| trash.join(folder.name).join(format!("{:020}.trashed", 0)));
+    let (path, file) = paths
+        .find_map(|path| Some((path.clone(), disk.open(&path, false).ok()?)))
+        .unwrap();
+    let bytes = file.read_at(0, 1 << 20).unwrap();
+    let last = strom_records::BatchIter::new(bytes.clone().into())
+        .last()
+        .unwrap()
+        .unwrap();
+    let changed = u8::try_from(last.header.base_offset ^ (last.header.base_offset + 1)).unwrap();
+    disk.rot(&path, bytes.len() - last.bytes.len() + 7, changed);
+    read(&dir, &entry).unwrap_err();
 }
