@@ -7,6 +7,7 @@ mod append_copied;
 mod checkpoint;
 mod epoch_file;
 mod files;
+mod first_batch;
 mod flush;
 mod gap_batch;
 mod index_check;

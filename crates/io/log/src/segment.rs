@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use strom_types::Offset;
+use strom_records::BatchHeader;
+use strom_types::{Offset, TopicIdPartition};
 
 use crate::aborted::AbortedIndex;
-use crate::checksummed_text::{number, verified_lines, with_checksum};
+use crate::checksummed_text::{number, value, verified_lines, with_checksum};
 use crate::index::{ActiveIndex, TimeEntry};
 use crate::storage::StorageFile;
 
@@ -108,6 +109,10 @@ pub(crate) struct Segment {
     pub(crate) aborted: AbortedIndex,
     /// Timestamp of the first batch, from which `segment.ms` counts.
     pub(crate) first_timestamp: Option<i64>,
+    /// Distinguishes the segment from those of other logs. Earlier releases did not record it.
+    pub(crate) first_batch_crc: Option<u32>,
+    /// Whether a read has compared the open file with `first_batch_crc`.
+    pub(crate) is_file_checked: bool,
     /// When the segment began, by this node's clock. Used if batches have no timestamps.
     pub(crate) created_ms: Option<i64>,
     /// The age of a sealed segment's records, cached at first use.
@@ -131,6 +136,8 @@ impl Segment {
             index: Some(Box::new(ActiveIndex::new(base_offset))),
             aborted: AbortedIndex::default(),
             first_timestamp: None,
+            first_batch_crc: None,
+            is_file_checked: false,
             created_ms: None,
             newest: None,
             times_unchecked_from: None,
@@ -161,12 +168,16 @@ impl Segment {
     }
 
     /// Adds a batch at the end.
-    pub(crate) fn record(&mut self, last_offset: Offset, len: u64, timestamp: i64, interval: u64) {
+    pub(crate) fn record(&mut self, header: &BatchHeader, interval: u64) {
+        let (len, timestamp) = (header.total_len() as u64, header.max_timestamp);
         if self.first_timestamp.is_none() {
             self.first_timestamp = Some(timestamp);
         }
+        if self.size == 0 {
+            self.first_batch_crc = Some(header.crc);
+        }
         if let Some(index) = &mut self.index {
-            index.record(last_offset, self.size, len, timestamp, interval);
+            index.record(header.last_offset(), self.size, len, timestamp, interval);
         }
         self.size += len;
     }
@@ -184,12 +195,42 @@ pub(crate) struct Seal {
     pub(crate) log_bytes: Option<u64>,
     /// Where the segment ends and the next one begins. Seals of older versions do not have it.
     pub(crate) end_offset: Option<Offset>,
+    /// Seals of older versions do not have it.
+    pub(crate) origin: Option<SegmentOrigin>,
+}
+
+/// Which log has written a segment, and what the segment begins with.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct SegmentOrigin {
+    pub(crate) partition: TopicIdPartition,
+    pub(crate) first_batch_crc: u32,
+}
+
+impl SegmentOrigin {
+    fn decode(text: &str) -> Option<Self> {
+        let (partition, crc) = text.split_once(' ')?;
+        Some(SegmentOrigin {
+            partition: partition.parse().ok()?,
+            first_batch_crc: crc.parse().ok()?,
+        })
+    }
 }
 
 impl Seal {
-    pub(crate) fn of(times: &[u8], aborted: &[u8], log_bytes: u64, end_offset: Offset) -> Self {
+    pub(crate) fn of(
+        partition: TopicIdPartition,
+        segment: &Segment,
+        times: &[u8],
+        aborted: &[u8],
+        end_offset: Offset,
+    ) -> Self {
+        let origin = |first_batch_crc| SegmentOrigin {
+            partition,
+            first_batch_crc,
+        };
         Seal {
-            log_bytes: Some(log_bytes),
+            origin: segment.first_batch_crc.map(origin),
+            log_bytes: Some(segment.size),
             end_offset: Some(end_offset),
             times_crc: crc32c::crc32c(times),
             aborted_crc: crc32c::crc32c(aborted),
@@ -203,8 +244,11 @@ impl Seal {
         let end_offset = self
             .end_offset
             .map_or_else(String::new, |end| format!("end-offset {end}\n"));
+        let origin = self.origin.map_or_else(String::new, |origin| {
+            format!("origin {} {}\n", origin.partition, origin.first_batch_crc)
+        });
         with_checksum(format!(
-            "{SEAL_VERSION_LINE}\ntimes {}\naborted {}\n{log_bytes}{end_offset}",
+            "{SEAL_VERSION_LINE}\ntimes {}\naborted {}\n{log_bytes}{end_offset}{origin}",
             self.times_crc, self.aborted_crc
         ))
     }
@@ -233,6 +277,7 @@ impl Seal {
             aborted_crc: number(lines.next(), "aborted")?,
             log_bytes: number(lines.next(), "log-bytes"),
             end_offset: number(lines.next(), "end-offset"),
+            origin: value(lines.next(), "origin").and_then(SegmentOrigin::decode),
         })
     }
 }

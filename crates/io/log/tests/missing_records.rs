@@ -203,3 +203,116 @@ fn a_sealed_segment_that_becomes_the_last_one_is_unchanged() {
     log.preload().unwrap();
     assert_eq!(read_all(&log, 7, 300).len(), 7);
 }
+
+fn is_quarantined(disk: &FaultStorage) -> bool {
+    let (_dir, log) = opened(disk);
+    matches!(log.preload(), Err(LogError::Corrupt { .. })) && log.quarantined().is_some()
+}
+
+#[test]
+fn a_missing_first_segment_is_noticed_before_the_first_checkpoint() {
+    for (start, is_truncated) in [(0, false), (0, true), (4, false)] {
+        let disk = FaultStorage::default();
+        let (dir, _) = on(&disk, manual());
+        let log = dir.log(id(0), "t", small()).unwrap();
+        log.truncate_fully_and_start_at(start).unwrap();
+        for _ in 0..12 {
+            append(&log, 1, 300).unwrap();
+            write_and_flush(&dir);
+        }
+        if is_truncated {
+            log.truncate_to(11).unwrap();
+        }
+        let disk = disk.after_kill();
+        assert_eq!(opened(&disk.after_kill()).1.log_start_offset(), start);
+        disk.remove_file(&files(&disk, "log")[0]).unwrap();
+        let (dir, log) = opened(&disk);
+        assert!(log.quarantined().is_some(), "start {start}");
+        dir.close(BrokerEpoch(1)).unwrap();
+        assert!(
+            is_quarantined(&disk.after_kill()),
+            "start {start}, after a restart"
+        );
+    }
+}
+
+/// Two logs whose segments have the same sizes and offsets, but other values.
+fn twins(clean: bool) -> FaultStorage {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    for n in [0, 1] {
+        let log = dir.log(id(n.into()), "t", small()).unwrap();
+        for _ in 0..7 {
+            log.append_as_leader(batch(1, 300, 1_000, n), lead(0)).unwrap();
+            write_and_flush(&dir);
+        }
+    }
+    match clean {
+        true => dir.close(BrokerEpoch(1)).unwrap(),
+        false => dir.housekeep().unwrap(),
+    }
+    disk.after_kill()
+}
+
+fn replace_by_twin(disk: &FaultStorage, path: &Path) {
+    let twin = root().join(id(1).to_string()).join(path.file_name().unwrap());
+    disk.rename(&twin, path).unwrap();
+}
+
+#[test]
+fn a_segment_of_another_log_is_noticed_although_it_has_the_same_size_and_offsets() {
+    for clean in [true, false] {
+        let disk = twins(clean);
+        assert!(!is_quarantined(&disk.after_kill()));
+        let (segments, seals) = (files(&disk, "log"), files(&disk, "seal"));
+        assert!(seals.len() >= 2 && segments.len() == seals.len() + 1);
+        for (at, segment) in segments.iter().enumerate() {
+            let disk = disk.after_kill();
+            replace_by_twin(&disk, segment);
+            assert!(is_quarantined(&disk.after_kill()), "clean {clean}, segment {at}");
+            if let Some(seal) = seals.get(at) {
+                let intact = twins(clean);
+                replace_by_twin(&intact, seal);
+                assert!(!is_quarantined(&intact), "clean {clean}, only seal {at}");
+                replace_by_twin(&disk, seal);
+                assert!(is_quarantined(&disk), "clean {clean}, segment {at} with its seal");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_damaged_or_repaired_first_batch_is_not_taken_for_that_of_another_log() {
+    let disk = twins(true);
+    let file = disk.open(&files(&disk, "log")[0], false).unwrap();
+    // The batch's CRC.
+    file.write_at(&[std::io::IoSlice::new(&[0; 4])], 17).unwrap();
+    let (dir, log) = opened(&disk);
+    log.preload().unwrap();
+    let range = log.repair().find_damage(0).unwrap().remove(0);
+    // Another replica has compacted the same offsets differently.
+    let other = dir.log(id(1), "t", small()).unwrap();
+    let copy = other.read(0, 1 << 20, range.offsets.end, true).unwrap().records;
+    assert!(log.repair().overwrite(&range, &copy).unwrap());
+    dir.close(BrokerEpoch(2)).unwrap();
+    assert!(!is_quarantined(&disk.after_kill()));
+}
+
+#[test]
+fn a_segment_that_is_replaced_under_an_open_log_is_neither_read_nor_overwritten() {
+    let disk = twins(true);
+    let (dir, log) = opened(&disk);
+    log.preload().unwrap();
+    let own = read_all(&opened(&disk.after_kill()).1, 4, 300);
+    replace_by_twin(&disk, &files(&disk, "log")[1]);
+    log.read(2, 1 << 20, 4, true).unwrap_err();
+    let range = log.repair().find_damage(2).unwrap().remove(0);
+    assert_eq!(range.offsets, 2..4);
+    let copy = [own[2].2.clone(), own[3].2.clone()].concat();
+    assert!(!log.repair().overwrite(&range, &copy.into()).unwrap());
+    let mut scrubber = Scrubber::new(dir, WallMs(0));
+    wait_until("the scrub reports the segment", || {
+        let step = scrubber.step(Duration::from_millis(1), WallMs(1));
+        step.damage.is_some()
+    });
+}

@@ -43,7 +43,7 @@ impl<'a> SegmentWriter<'a> {
     /// Keeps the next batch as it is in the original.
     pub(super) fn keep(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), CompactionError> {
         if self.original.is_some() {
-            self.record(header, bytes);
+            self.record(header);
             return Ok(());
         }
         self.push(header, bytes)
@@ -73,18 +73,16 @@ impl<'a> SegmentWriter<'a> {
     pub(super) fn push(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), CompactionError> {
         self.differ()?;
         self.buffer.extend_from_slice(bytes);
-        self.record(header, bytes);
+        self.record(header);
         if self.buffer.len() >= self.pass.io_bytes {
             self.write(self.segment.size)?;
         }
         Ok(())
     }
 
-    fn record(&mut self, header: &BatchHeader, bytes: &[u8]) {
-        let len = bytes.len() as u64;
-        let (last, newest) = (header.last_offset(), header.max_timestamp);
+    fn record(&mut self, header: &BatchHeader) {
         self.records += i64::from(header.record_count);
-        self.segment.record(last, len, newest, self.interval);
+        self.segment.record(header, self.interval);
     }
 
     /// Writes the buffered bytes, which end at `end`.
@@ -123,7 +121,13 @@ impl<'a> SegmentWriter<'a> {
         index.add_max_timestamp();
         let (offsets, times) = index.unpersisted();
         let txn_index = aborted.map(aborted::encode);
-        let seal = Seal::of(&times, txn_index.as_deref().unwrap_or_default(), size, end_offset);
+        let seal = Seal::of(
+            self.pass.log.id(),
+            &self.segment,
+            &times,
+            txn_index.as_deref().unwrap_or_default(),
+            end_offset,
+        );
         let mut files: Vec<_> = self.file.take().into_iter().collect();
         let kinds = [
             (SegmentFile::OffsetIndex, offsets),

@@ -11,6 +11,7 @@ use strom_locks::{Condvar, Mutex};
 use super::Inner;
 use super::purging::PurgeBackoff;
 use crate::error::{LogError, is_out_of_handles};
+use crate::format::first_batches::{self, FIRST_BATCHES_FILE};
 use crate::format::leader_epoch_checkpoint::{EPOCH_FILE, EPOCH_FILE_BYTES_MAX, LeaderEpochCheckpoint};
 use crate::format::log_checkpoint::{CHECKPOINT_FILE, Checkpoint};
 use crate::log::shared::DirShared;
@@ -300,14 +301,20 @@ impl Inner {
     ) -> Result<(), LogError> {
         let _turn = self.checkpoint_file.lock();
         let removed = self.removed.lock().clone();
-        let bytes = {
+        let (first_batches, bytes) = {
             let mut checkpoint = self.checkpoint.lock();
             change(&mut checkpoint);
-            checkpoint.encode()
+            let bytes = checkpoint.encode();
+            (first_batches::encode(&checkpoint, &bytes), bytes)
         };
         let path = shared.path.join(CHECKPOINT_FILE);
         replace_file(&*shared.storage, &path, &bytes, true)
             .map_err(|error| LogError::io("write", &path, error))?;
+        // Logs open without this file, so a full disk must not fail the checkpoint.
+        let path = shared.path.join(FIRST_BATCHES_FILE);
+        if let Err(error) = replace_file(&*shared.storage, &path, &first_batches, false) {
+            tracing::warn!(path = %path.display(), %error, "cannot record the first batches of segments");
+        }
         self.removed.lock().retain(|id| !removed.contains(id));
         Ok(())
     }

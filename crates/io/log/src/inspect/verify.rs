@@ -228,6 +228,17 @@ impl Walk<'_> {
             let what = format!("the complete segment had {sealed} bytes, the file has {log_bytes}");
             return Err(Fault::new(&file(SegmentFile::Log), log_bytes.min(sealed), what));
         }
+        let log = file(SegmentFile::Log);
+        if let (Some(origin), Some(Contents::Batches(mut batches))) = (found.origin, open(&log)?)
+            && let Some(Ok(first)) = batches.next()
+            && first.batch.header.crc != origin.first_batch_crc
+        {
+            return Err(Fault::new(
+                &log,
+                0,
+                "the first batch differs from the one in the segment's seal",
+            ));
+        }
         for (path, sealed) in [(times, found.times_crc), (aborted, found.aborted_crc)] {
             if crc32c::crc32c(&read_if_there(&path)?) != sealed {
                 return Err(Fault::new(

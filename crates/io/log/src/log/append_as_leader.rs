@@ -220,12 +220,7 @@ impl LogState {
         let aborted = self.producers.apply(header, marker, now.0);
         let interval = u64::from(self.config.index_interval_bytes);
         if let Some(active) = self.segments.last_mut() {
-            active.record(
-                header.last_offset(),
-                header.total_len() as u64,
-                header.max_timestamp,
-                interval,
-            );
+            active.record(header, interval);
             if let Some(aborted) = aborted {
                 active.aborted.push(aborted);
             }

@@ -119,6 +119,7 @@ impl LogFiles {
             .open(&path, false)
             .map_err(|error| LogError::io("open", &path, error))?;
         segment.file = Some(file.clone());
+        segment.is_file_checked = false;
         self.dir.open_files.opened(&self.weak, segment.base_offset);
         Ok(file)
     }

@@ -4,6 +4,7 @@
 //! log was fsynced. Damage below that offset quarantines the log and changes nothing on the disk. Above it, the log
 //! ends at the first bad batch, and the rest is cut off.
 
+mod origin;
 mod scan;
 
 use std::ops::RangeBounds;
@@ -33,6 +34,15 @@ pub(super) struct LogLoader<'a> {
     pub(super) files: &'a LogFiles,
 }
 
+struct LoadedEpochFile {
+    /// What has changed since the last checkpoint.
+    update: EpochFileUpdate,
+    /// The file is missing or damaged.
+    is_lost: bool,
+    /// Without a checkpoint, only this shows that the first segments are missing.
+    log_start_max: Option<Offset>,
+}
+
 impl LogLoader<'_> {
     pub(super) fn load_files(
         &self,
@@ -45,8 +55,9 @@ impl LogLoader<'_> {
         let (bases, snapshots) = self.list_files()?;
         state.partition_dir.is_durable = entry.is_some();
         state.snapshots.offsets = snapshots;
-        let (update, epochs_lost) = self.load_epoch_file(state)?;
-        let (start, bases) = self.segments_of_log(state, bases, entry, &update)?;
+        let epoch_file = self.load_epoch_file(state)?;
+        let (start, bases) = self.segments_of_log(state, bases, entry, &epoch_file)?;
+        let update = epoch_file.update;
         if let Some(reset_at) = update.reset_at {
             self.remove_snapshots(state, reset_at..)?;
         }
@@ -75,11 +86,17 @@ impl LogLoader<'_> {
         let checkpointed_epoch = entry
             .filter(|_| recovery.is_some())
             .map(|entry| entry.latest_epoch);
+        // A truncation removes the seal, which would show that the segment was rewritten since the checkpoint.
+        let first_batch_crc = entry
+            .filter(|_| point.is_some() && update.recovery_cap.is_none())
+            .and_then(|entry| entry.first_batch_crc);
         let known = KnownEnds {
             trusted,
             trusted_epoch: checkpointed_epoch.filter(|epoch| *epoch != LeaderEpoch::NONE),
             fsynced,
+            first_batch_crc,
         };
+        self.check_sealed_segments(state, fsynced)?;
         self.scan(state, point, known)?;
         if state.offsets.end < state.offsets.start {
             // The crash also lost records that had already been deleted. The log is empty and begins at its start
@@ -91,12 +108,11 @@ impl LogLoader<'_> {
             state.partition_dir.names.record();
             state.end_at(LogPosition::start_of(state.offsets.start));
         }
-        self.rebuild_derived(state, epochs_lost)
+        self.rebuild_derived(state, epoch_file.is_lost)
     }
 
-    /// Loads the log's epochs. Returns what has changed since the last checkpoint, and whether the file is missing or
-    /// damaged.
-    fn load_epoch_file(&self, state: &mut LogState) -> Result<(EpochFileUpdate, bool), LogError> {
+    /// Loads the log's epochs, and returns what else the file shows.
+    fn load_epoch_file(&self, state: &mut LogState) -> Result<LoadedEpochFile, LogError> {
         let path = self.files.path.join(EPOCH_FILE);
         let bytes = read_file(&*self.files.dir.storage, &path, EPOCH_FILE_BYTES_MAX)
             .map_err(|error| LogError::io("read", &path, error))?;
@@ -110,6 +126,12 @@ impl LogLoader<'_> {
             file.update()
         } else {
             EpochFileUpdate::default()
+        };
+        let first_epoch_start = file.epochs.entries().first().map(|(_, start)| *start);
+        let log_start_max = match bytes {
+            // Each change of the log start writes this file first.
+            None => Some(0),
+            Some(_) => file.log_start.or(first_epoch_start),
         };
         state.epochs = file.epochs;
         state.cleaned = file.cleaned;
@@ -126,7 +148,11 @@ impl LogLoader<'_> {
             seq: self.files.dir.checkpoints.seq(),
             ..update
         };
-        Ok((update, epochs_lost))
+        Ok(LoadedEpochFile {
+            update,
+            is_lost: epochs_lost,
+            log_start_max,
+        })
     }
 
     /// Rebuilds everything that is derived from batches, once the log's end is known.
@@ -273,15 +299,17 @@ impl LogLoader<'_> {
         state: &LogState,
         mut bases: Vec<Offset>,
         entry: Option<&CheckpointEntry>,
-        update: &EpochFileUpdate,
+        epoch_file: &LoadedEpochFile,
     ) -> Result<(Offset, Vec<Offset>), LogError> {
+        let update = &epoch_file.update;
         let checkpointed = entry.map(|entry| entry.log_start);
         let known = match update.reset_at {
             // The checkpoint dates from before the restart, which may have gone to a lower offset.
             Some(_) => update.log_start,
             None => checkpointed.max(update.log_start),
         };
-        let start = known.or(bases.first().copied()).unwrap_or(0);
+        let first = bases.first().copied().unwrap_or(0);
+        let start = known.unwrap_or(epoch_file.log_start_max.map_or(first, |max| max.min(first)));
         let kept = match update.reset_at {
             None => 0,
             Some(reset_at) => {

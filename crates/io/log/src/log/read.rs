@@ -1,5 +1,6 @@
 //! Reads whole batches: from the tail in memory, or from the files without holding the lock.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -89,6 +90,7 @@ impl Log {
                     return Err(self.files.corrupt(from, what).into());
                 }
                 ReadOutcome::Chunk(records, selection, end) => {
+                    state.record_checked_file(&plan);
                     state.hint(selection.next_offset, plan.segment_base, end);
                     state.reads.from_files.done(selection.next_offset);
                     let (records, next_offset) =
@@ -176,8 +178,10 @@ impl LogFiles {
                 PlanStart::Entry(index.find(read_range.from))
             })
         };
+        let is_unchecked = segment.index.is_none() && !segment.is_file_checked;
         Ok(Some(Plan {
             file,
+            first_batch_crc: segment.first_batch_crc.filter(|_| is_unchecked),
             segment_base: base,
             start,
             end,
@@ -255,6 +259,18 @@ impl LogState {
     /// Changes whenever positions in files become invalid.
     pub(super) fn layout(&self) -> (u64, u64) {
         (self.generation, self.replacements)
+    }
+
+    fn record_checked_file(&mut self, plan: &Plan) {
+        let at = plan
+            .first_batch_crc
+            .and_then(|_| self.segment_at(plan.segment_base));
+        if let Some(segment) = at.and_then(|at| self.segments.get_mut(at)) {
+            segment.is_file_checked |= segment
+                .file
+                .as_ref()
+                .is_some_and(|file| Arc::ptr_eq(file, &plan.file));
+        }
     }
 
     pub(super) fn hint(&mut self, offset: Offset, segment_base: Offset, position: u64) {

@@ -9,6 +9,7 @@ use strom_records::{BatchHeader, HEADER_LEN};
 use strom_types::Offset;
 
 use super::LogFiles;
+use super::first_batch::{OTHER_RECORDS, has_other_records};
 use crate::error::LogError;
 use crate::index::OffsetEntry;
 use crate::storage::StorageFile;
@@ -32,6 +33,8 @@ pub(super) struct Plan {
     pub(super) layout: (u64, u64),
     /// Whether to leave the pages in the page cache.
     pub(super) keep: bool,
+    /// Set for a sealed segment whose file was opened again. It may have been replaced while it was closed.
+    pub(super) first_batch_crc: Option<u32>,
 }
 
 /// Where in the file the read begins.
@@ -67,6 +70,9 @@ pub(super) enum ReadOutcome {
 impl LogFiles {
     /// Reads until the wanted batch is found, usually once.
     pub(super) fn execute(&self, plan: &Plan) -> Result<ReadOutcome, LogError> {
+        if has_other_records(&*plan.file, plan.first_batch_crc) {
+            return Ok(ReadOutcome::Damaged(OTHER_RECORDS.to_owned()));
+        }
         let (mut hint, mut floor, slack) = match plan.start {
             PlanStart::Exact(_) => (None, plan.read_range.from, 0),
             PlanStart::Entry(entry) => (entry, plan.segment_base, INDEX_SLACK_BYTES),

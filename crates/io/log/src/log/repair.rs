@@ -14,6 +14,7 @@ use strom_records::{Batch, BatchHeader, BatchIter, HEADER_LEN};
 use strom_types::{LeaderEpoch, Offset};
 
 use self::segment_scan::{ScanBasis, SegmentScan};
+use super::first_batch::has_other_records;
 use super::{Log, LogState, Phase, wall_now};
 use crate::batch_reader::BatchOrder;
 use crate::epoch_cache::EpochCache;
@@ -21,7 +22,7 @@ use crate::error::LogError;
 use crate::index::{ActiveIndex, INDEX_BYTES_MAX, OffsetEntry};
 use crate::intact_batches::visit_intact;
 use crate::segment::SegmentFile;
-use crate::storage::{read_file, write_all_at};
+use crate::storage::{read_file, replace_file, write_all_at};
 
 /// The bytes between two intact batches of a segment. It can include intact batches up to the next index entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -124,11 +125,13 @@ impl Log {
 impl LogRepair<'_> {
     /// Reads the whole segment with this offset from the disk. Ranges below the start of an open log are left out.
     pub fn find_damage(&self, offset: Offset) -> Result<Vec<DamagedRange>, LogError> {
-        self.scan(offset, false)
-            .or_else(|error| Ok(vec![self.missing_segment(offset).ok_or(error)?]))
+        match self.missing_segment(offset) {
+            Some(range) => Ok(vec![range]),
+            None => self.scan(offset, false),
+        }
     }
 
-    /// A complete segment without a file is one range. It cannot be overwritten, so the log has to be replaced.
+    /// A complete segment without its own file is one range. It cannot be overwritten, so the log has to be replaced.
     fn missing_segment(&self, offset: Offset) -> Option<DamagedRange> {
         let _io = self.log.lock_io();
         let state = self.log.state.lock();
@@ -138,7 +141,7 @@ impl LogRepair<'_> {
             offsets: segment.base_offset..next.base_offset,
             bytes: 0..segment.size,
             segment: segment.base_offset..next.base_offset,
-            what: "the file is missing".to_owned(),
+            what: "the file is missing, or is from another log".to_owned(),
             layout: state.layout(),
             witness: Witness::EpochCache,
         };
@@ -149,8 +152,11 @@ impl LogRepair<'_> {
 
     fn lacks_file(&self, base: Offset) -> bool {
         let path = SegmentFile::Log.path(&self.log.files.path, base);
-        let file = self.log.files.dir.storage.open(&path, false);
-        file.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        let known = self.log.state.lock().sealed_first_batch_crc(base);
+        match self.log.files.dir.storage.open(&path, false) {
+            Ok(file) => has_other_records(&*file, known),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        }
     }
 
     /// Like [`find_damage`](Self::find_damage), but each range ends at the next intact batch. The log must be in service.
@@ -245,12 +251,41 @@ impl LogRepair<'_> {
         if !range.matches(records, &own, &epochs, log_start) {
             return Ok(false);
         }
+        if let (0, Ok(first)) = (range.bytes.start, BatchHeader::parse(records)) {
+            self.record_first_batch(base, first.crc)?;
+        }
         write_all_at(&*file, records, range.bytes.start)
             .map_err(|error| files.io_error("write", base, error))?;
         drop(io);
         let synced = file.sync_data();
         synced.map_err(|error| files.dir.fail_with(files.io_error("sync", base, error)))?;
         Ok(true)
+    }
+
+    /// Each replica compacts by itself, so the copy of a batch can have the same size and another CRC.
+    fn record_first_batch(&self, base: Offset, crc: u32) -> Result<(), LogError> {
+        let files = &self.log.files;
+        if let Some(mut seal) = files.read_seal(base)
+            && let Some(origin) = seal
+                .origin
+                .as_mut()
+                .filter(|origin| origin.first_batch_crc != crc)
+        {
+            origin.first_batch_crc = crc;
+            let path = SegmentFile::Seal.path(&files.path, base);
+            replace_file(&*files.dir.storage, &path, &seal.encode(), true)
+                .map_err(|error| LogError::io("write", &path, error))?;
+        }
+        let mut state = self.log.state.lock();
+        if let Some(segment) = state
+            .segments
+            .iter_mut()
+            .find(|segment| segment.base_offset == base)
+        {
+            segment.first_batch_crc = Some(crc);
+        }
+        state.checkpoint_dirty = true;
+        Ok(())
     }
 
     /// `None` if no written segment has the offset.

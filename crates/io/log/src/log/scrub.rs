@@ -8,6 +8,7 @@ use rustix::io::Errno;
 use strom_records::BatchHeader;
 use strom_types::{LeaderEpoch, Offset};
 
+use super::first_batch::OTHER_RECORDS;
 use super::index_check::IndexCheck;
 use super::{Log, LogFiles, LogState, Phase};
 use crate::batch_reader::{BatchOrder, BatchReader, ReadFault};
@@ -245,6 +246,13 @@ impl SegmentScrub {
                 Ok(None) => break,
                 Err(what) => return Ok(Err(what)),
             };
+            if position == 0
+                && self
+                    .known_first_batch_crc()
+                    .is_some_and(|known| known != header.crc)
+            {
+                return Ok(Err(OTHER_RECORDS.to_owned()));
+            }
             if header.next_offset() > self.segment.end_offset {
                 return Ok(Err(format!("a batch reaches {}", header.next_offset())));
             }
@@ -262,6 +270,13 @@ impl SegmentScrub {
             )));
         }
         Ok(Ok(()))
+    }
+
+    fn known_first_batch_crc(&self) -> Option<u32> {
+        self.log
+            .state
+            .lock()
+            .sealed_first_batch_crc(self.segment.base_offset)
     }
 
     /// Whether the log still has the segment as it was. It may have been truncated, removed or compacted, which changes

@@ -76,9 +76,10 @@ impl SegmentSealer<'_> {
             let (segment, next) = (segments.next(), segments.next());
             match segment.and_then(|segment| Some((segment, segment.index.as_ref()?, next?))) {
                 Some((segment, index, next)) if complete => Seal::of(
+                    self.log.files.id,
+                    segment,
                     &index.all_times(),
                     &aborted::encode(segment.aborted.in_memory().unwrap_or_default()),
-                    segment.size,
                     next.base_offset,
                 ),
                 _ => return Ok(()),

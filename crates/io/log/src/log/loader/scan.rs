@@ -41,6 +41,8 @@ pub(super) struct KnownEnds {
     /// No batch below `trusted` has a later epoch.
     pub(super) trusted_epoch: Option<LeaderEpoch>,
     pub(super) fsynced: Offset,
+    /// Of the segment in which the scan begins.
+    pub(super) first_batch_crc: Option<u32>,
 }
 
 impl KnownEnds {
@@ -87,7 +89,7 @@ impl LogLoader<'_> {
                 format!("the first segment begins at {lowest}"),
             ));
         }
-        let (mut at, start) = self.scan_start(state, point, known.trusted)?;
+        let (mut at, start) = self.scan_start(state, point, known)?;
         let mut scan = Scan::new(start, known);
         let cut = loop {
             if let Some(what) = self.scan_segment(state, at, &mut scan)? {
@@ -154,8 +156,9 @@ impl LogLoader<'_> {
         &self,
         state: &mut LogState,
         point: Option<LogPosition>,
-        trusted: Offset,
+        known: KnownEnds,
     ) -> Result<(usize, LogPosition), LogError> {
+        let trusted = known.trusted;
         let at = match point {
             Some(point) => state
                 .segments
@@ -181,6 +184,7 @@ impl LogLoader<'_> {
             );
             return Err(self.files.corrupt(base, what));
         }
+        self.check_first_batch(segment, known.first_batch_crc.or(segment.first_batch_crc))?;
         let position = point.map_or(u64::MAX, |point| point.position);
         let end = OffsetEntry {
             offset: trusted,
@@ -267,9 +271,8 @@ impl LogLoader<'_> {
                 return Ok(Some(what));
             }
             scan.gap = (header.base_offset > scan.at.offset).then_some(scan.at.offset);
-            let len = batches.position() - scan.at.position;
             if let Some(segment) = state.segments.get_mut(at) {
-                segment.record(header.last_offset(), len, header.max_timestamp, interval);
+                segment.record(&header, interval);
             }
             if state.epochs.observe(epoch, header.base_offset) {
                 state.epoch_file.lacks_epochs = true;

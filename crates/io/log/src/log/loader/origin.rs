@@ -1,0 +1,57 @@
+//! Checks that the segments of a log that is opened were written by that log.
+
+use strom_types::Offset;
+
+use super::super::LogState;
+use super::super::first_batch::{OTHER_RECORDS, other_first_batch};
+use super::LogLoader;
+use crate::error::LogError;
+use crate::segment::{Segment, SegmentFile};
+
+impl LogLoader<'_> {
+    /// Compares the complete segments up to `fsynced` with their seals. Later seals may have outlived their segments in a crash.
+    pub(super) fn check_sealed_segments(
+        &self,
+        state: &mut LogState,
+        fsynced: Offset,
+    ) -> Result<(), LogError> {
+        let ends = Vec::from_iter(state.segments.iter().skip(1).map(|next| next.base_offset));
+        for (segment, end) in state.segments.iter_mut().zip(ends) {
+            let seal = self.files.read_seal(segment.base_offset);
+            let seal = seal.filter(|seal| end <= fsynced && seal.mismatch(segment.size, end).is_none());
+            match seal.and_then(|seal| seal.origin) {
+                Some(origin) if origin.partition == self.files.id => {
+                    self.check_first_batch(segment, Some(origin.first_batch_crc))?;
+                }
+                // The seal is from another log. The segment is intact unless it has come with it.
+                Some(origin) => {
+                    self.check_first_batch(segment, None)?;
+                    if segment.first_batch_crc == Some(origin.first_batch_crc) {
+                        let what = format!("the segment belongs to {}", origin.partition);
+                        return Err(self.files.corrupt(segment.base_offset, what));
+                    }
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the segment begins with an intact batch that lacks the `known` CRC.
+    pub(super) fn check_first_batch(
+        &self,
+        segment: &mut Segment,
+        known: Option<u32>,
+    ) -> Result<(), LogError> {
+        let base = segment.base_offset;
+        let path = SegmentFile::Log.path(&self.files.path, base);
+        let file = self.files.dir.storage.open(&path, false);
+        let file = file.map_err(|error| LogError::io("open", &path, error))?;
+        let other = other_first_batch(&*file, known);
+        if known.and(other).is_some() {
+            return Err(self.files.corrupt(base, OTHER_RECORDS));
+        }
+        segment.first_batch_crc = known.or(other);
+        Ok(())
+    }
+}
