@@ -269,8 +269,16 @@ impl Writer {
     pub(crate) fn measure_space(&self, stalled: bool) {
         // Read first, so that bytes that are appended or written meanwhile count twice rather than not at all.
         let (appended, queued) = (self.dir.appended_bytes(), self.dir.queued_bytes() as u64);
-        let available = self.dir.storage.available_bytes();
         let disk_reserve = self.dir.disk_reserve();
+        let mut available = self.dir.storage.available_bytes();
+        if available
+            .as_ref()
+            .is_ok_and(|bytes| *bytes < disk_reserve.saturating_mul(2).saturating_add(queued))
+        {
+            // A log that has just entered the trash counts as free space only once it is measured.
+            self.dir.trash.measure();
+            available = self.dir.storage.available_bytes();
+        }
         // Bytes that are only in memory will need space, too.
         let reserve = disk_reserve.saturating_add(queued);
         let free = available

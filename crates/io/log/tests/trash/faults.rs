@@ -219,3 +219,19 @@ fn originals_are_not_read_at_a_changed_offset() {
     disk.rot(&path, bytes.len() - last.bytes.len() + 7, changed);
     read(&dir, &entry).unwrap_err();
 }
+
+#[test]
+fn a_log_that_has_just_entered_the_trash_counts_as_free_space() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    fill(&dir, 0);
+    disk.set_capacity(disk.used_bytes() + 1_000);
+    dir.set_disk_reserve(300);
+    let other = dir.log(id(1), "t", small()).unwrap();
+    dir.trash_logs(&[(id(0), DELETED)]).unwrap();
+    for _ in 0..3 {
+        append(&other, 1, 300).unwrap();
+        write_and_flush(&dir);
+        assert!(!dir.is_full());
+    }
+}
