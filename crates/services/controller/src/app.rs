@@ -23,7 +23,7 @@ use crate::balancer::{BalancerHandle, BalancerTask};
 use crate::cluster_id;
 use crate::config::ControllerConfig;
 use crate::error::{BuildError, RunError};
-use crate::grpc::{ControllerPings, Inner, Service};
+use crate::grpc::{ControllerPings, FirstBrokerDelay, Inner, Service};
 use crate::handover::hand_over;
 use crate::members::{self, Admission};
 use crate::metrics::Metrics;
@@ -140,6 +140,7 @@ impl App {
             clock,
             configured: configured.clone(),
             static_configs: settings.static_configs.clone(),
+            first_broker: FirstBrokerDelay::new(config.first_broker_delay),
             tasks: tasks.clone(),
         });
         Ok(App {

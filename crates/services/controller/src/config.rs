@@ -7,6 +7,9 @@ use strom_metadata::{ControllerSettings, CoreConfig, FeatureRange, SUPPORTED_FEA
 use strom_settings::Settings;
 use strom_types::NodeId;
 
+/// Brokers that have lost their controllers try again several times a second.
+const FIRST_BROKER_DELAY: Duration = Duration::from_secs(2);
+
 /// Settings of one controller. `docs/reference/configuration.md` lists the keys.
 #[derive(Clone, Debug)]
 pub struct ControllerConfig {
@@ -22,6 +25,8 @@ pub struct ControllerConfig {
     pub features: FeatureRange,
     /// Bytes of the metadata log between two snapshots.
     pub snapshot_every_bytes: u64,
+    /// How long the first broker of the cluster waits for intact brokers of an earlier one with the same id.
+    pub first_broker_delay: Duration,
     pub core: CoreConfig,
 }
 
@@ -41,9 +46,17 @@ impl ControllerConfig {
         };
         let own = voters.iter().find(|(node, _)| *node == node_id);
         let endpoint = own.map_or(endpoint, |(_, named)| named.clone());
+        let cluster_id = settings.text("strom.cluster.id").filter(|id| !id.is_empty());
+        // No other broker knows a generated id, or reaches a controller without an address.
+        let may_have_brokers = cluster_id.is_some() && !endpoint.starts_with("local:");
         ControllerConfig {
             node_id,
-            cluster_id: settings.text("strom.cluster.id").filter(|id| !id.is_empty()),
+            cluster_id,
+            first_broker_delay: if may_have_brokers {
+                FIRST_BROKER_DELAY
+            } else {
+                Duration::ZERO
+            },
             data_dir,
             endpoint,
             voters,

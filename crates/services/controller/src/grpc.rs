@@ -15,6 +15,7 @@ macro_rules! change {
 
 mod balancer;
 mod controller;
+mod first_broker;
 mod gateway;
 mod heartbeat;
 mod nodes;
@@ -26,6 +27,7 @@ mod security;
 mod settings;
 mod watch;
 
+pub(crate) use first_broker::FirstBrokerDelay;
 pub use heartbeat::report_no_leader;
 pub use pings::ControllerPings;
 
@@ -73,6 +75,7 @@ pub(crate) struct Inner {
     /// Endpoints of the controllers from this controller's configuration.
     pub(crate) configured: BTreeMap<NodeId, String>,
     pub(crate) static_configs: ConfigMap,
+    pub(crate) first_broker: FirstBrokerDelay,
     /// The tasks behind open streams.
     pub(crate) tasks: TaskGroup,
 }

@@ -91,6 +91,10 @@ impl ProcessSpec {
             config.gateway = None;
             config.listeners.clear();
         }
+        if let Some(controller) = config.controller.as_mut() {
+            // It would slow down the start of every test.
+            controller.first_broker_delay = Duration::ZERO;
+        }
         if let Some(gateway) = &mut config.gateway {
             // Otherwise, a slow test with racks would lose its first connections.
             gateway.load_balancer_delay = Duration::MAX;

@@ -54,6 +54,12 @@ impl Controller for Service {
             let recovery = &self.inner.recovery;
             recovery.check_broker(request.broker_id, &request.endpoint, request.timeline)?;
         }
+        let waited = self
+            .inner
+            .first_broker
+            .wait(self.inner.log.image(), &request)
+            .await;
+        waited.map_err(|error| self.refusal(error))?;
         change!(self, request, RegisterBroker)
     }
 

@@ -207,7 +207,11 @@ impl TopicClient {
         if refusal.is_some_and(|error| error_code(error.code) == ErrorCode::TopicAlreadyExists) {
             return Err(format!("the topic {} is being created", self.name));
         }
-        match self.metadata.peek().is_being_restored() {
+        let image = self.metadata.peek();
+        if image.safeguards().has_lost_metadata() {
+            return Err("the controllers have lost metadata".to_owned());
+        }
+        match image.is_being_restored() {
             true => Err("the cluster is being restored".to_owned()),
             false => Ok(()),
         }
