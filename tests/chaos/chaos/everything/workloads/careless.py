@@ -170,6 +170,8 @@ class ElectUncleanly(Mistake):
         self.marked.write()
         self.restore = TrashRestore(self.marked, self.reason)
         nodes.stop(complete, sign=signal.SIGTERM)
+        # Until the stop, the records may have been in the write-ahead log only.
+        self.restore.holders = self.marked.holders(is_trash=False)
         nodes.launch(outdated)
         wait_for("an unclean election", is_elected, DEADLINE_S, 0.25)
         run.retry("use an offset again", lambda: run.client.produce(*key, -1, b"key", b"after the election"))
