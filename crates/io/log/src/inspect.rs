@@ -17,6 +17,7 @@ use crate::index::{INDEX_BYTES_MAX, OFFSET_ENTRY_LEN, TIME_ENTRY_LEN};
 use crate::partition_dirs::PARTITION_METADATA;
 use crate::producers::{AbortedTransaction, ProducerState, decode_snapshot};
 use crate::segment::{Seal, offset_of_name};
+use crate::trash::SEGMENT_EXTENSION;
 
 pub use batches::{Batches, PlacedBatch};
 pub use verify::{VerifyReport, verify};
@@ -75,7 +76,7 @@ pub enum Contents {
 pub fn open(path: &Path) -> Result<Option<Contents>, Fault> {
     let name = name_of(path);
     let base = |suffix| offset_of_name(&name, suffix);
-    let contents = if base("log").is_some() {
+    let contents = if base("log").or(base(SEGMENT_EXTENSION)).is_some() {
         Contents::Batches(Batches::open(path)?)
     } else if let Some(base) = base("index") {
         Contents::Offsets(offsets(path, base)?)

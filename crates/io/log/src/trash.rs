@@ -33,6 +33,7 @@ use crate::segment::LogPosition;
 use crate::storage::{DirEntry, Storage};
 
 pub(crate) use intake::DeletedRecords;
+pub(crate) use names::SEGMENT_EXTENSION;
 pub(crate) use purging::{PurgeProgress, without_records_below};
 
 /// The low bits of an entry's id are the index of its directory.

@@ -145,7 +145,7 @@ impl LogRepair<'_> {
             layout: state.layout(),
             witness: Witness::EpochCache,
         };
-        let is_needed = range.is_in(&state);
+        let is_needed = range.is_in(&state) && offset < state.offsets.written.offset;
         drop(state);
         (is_needed && self.lacks_file(range.segment.start)).then_some(range)
     }

@@ -10,7 +10,10 @@ use super::{Storage, StorageFile, ignore_missing};
 
 fn refuse_segment(path: &Path) -> io::Result<()> {
     let name = path.to_string_lossy();
-    match name.ends_with(".log") || name.ends_with(".log.deleted") {
+    match [".log", ".log.deleted", ".trashed"]
+        .iter()
+        .any(|suffix| name.ends_with(suffix))
+    {
         true => Err(io::Error::other("only the trash may remove or shorten a segment")),
         false => Ok(()),
     }

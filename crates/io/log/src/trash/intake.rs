@@ -293,7 +293,7 @@ impl Trash {
     }
 
     /// Gives the segments of a whole log their names in the trash, also in `files`.
-    fn rename_segments(&self, folder: &Path, files: &mut [DirEntry]) -> io::Result<()> {
+    pub(super) fn rename_segments(&self, folder: &Path, files: &mut [DirEntry]) -> io::Result<()> {
         for file in files {
             if let Some(base) = offset_of_name(&file.name, "log") {
                 self.storage

@@ -18,7 +18,7 @@ pub(super) const EVICTION_MARK: &str = "follows-eviction";
 /// The extension of an empty file that is named after a segment of its entry.
 pub(super) const SEGMENT_MARK: &str = "received";
 /// The extension of a segment's records. Scripts that look for `.log` files must not take them for live ones.
-pub(super) const SEGMENT_EXTENSION: &str = "trashed";
+pub(crate) const SEGMENT_EXTENSION: &str = "trashed";
 
 pub(super) fn segment(folder: &Path, base: Offset) -> PathBuf {
     folder.join(format!("{base:020}.{SEGMENT_EXTENSION}"))

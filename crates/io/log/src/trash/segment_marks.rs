@@ -29,7 +29,9 @@ impl Trash {
         for (_, id) in entries {
             let _turn = self.turn.lock();
             if let Some(folder) = self.folder_of(id) {
-                let listed = list_if_exists(&*self.storage, &folder);
+                // A full disk may have refused the new names.
+                let listed = list_if_exists(&*self.storage, &folder)
+                    .and_then(|mut files| self.rename_segments(&folder, &mut files).map(|()| files));
                 self.set_lacks_segments(
                     id,
                     !listed.is_ok_and(|files| self.has_segments(id, &folder, &files)),
