@@ -5,11 +5,11 @@
 use std::error::Error;
 
 use serde_json::json;
-use strom_schema_formats::{Source, ValidAvro};
+use strom_schema_formats::{Source, Strictness, ValidAvro};
 
 fn parse(text: String) -> Option<ValidAvro> {
     let name = String::new();
-    let schema = ValidAvro::parse(&[Source { name, text }]).ok();
+    let schema = ValidAvro::parse(&[Source { name, text }], Strictness::Strict).ok();
     schema.filter(|schema| schema.invalid_name().is_none())
 }
 

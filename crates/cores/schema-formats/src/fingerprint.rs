@@ -11,6 +11,15 @@ use crate::exact_json::{ExactJson, JsonObject};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fingerprint(Vec<u8>);
 
+impl Fingerprint {
+    /// For a schema that cannot be parsed. It ignores only whitespace, the order of keys and the spelling of numbers.
+    pub fn of_json(text: &str) -> Option<Self> {
+        let mut builder = FingerprintBuilder::new();
+        builder.add_json(&ExactJson::parse(text).ok()?);
+        Some(builder.build())
+    }
+}
+
 /// Collects the parts of a schema. No sequence of parts is the beginning of another one.
 pub(crate) struct FingerprintBuilder(Context);
 

@@ -36,4 +36,5 @@ pub use protobuf::ValidProtobuf;
 pub use schema::Schema;
 pub use schema_id::{REGISTRY_HEADER_LEN, SchemaId};
 pub use self_describing::{decode_cbor, decode_message_pack};
+pub use strictness::Strictness;
 pub use valid_schema::ValidSchema;

@@ -28,7 +28,7 @@ use serde_json::Value;
 use strom_records::{put_varlong, take_varlong};
 
 use self::json::Writer;
-use self::syntax::{Definitions, ProtoFile};
+use self::syntax::ProtoFile;
 use self::types::{NameBudget, TypeTable};
 pub use self::valid::ValidProtobuf;
 use super::definition::Source;
@@ -64,15 +64,11 @@ impl ProtobufSchema {
         for file in references.iter().map(|(_, file)| file).chain([&root]) {
             message_types.extend(indexed_messages(file, budget)?.into_values());
         }
-        let mut imports = imports::with_built_in(references, &root, Lenient)?;
+        // The option `map_entry` of `google.protobuf.Struct` is needed to show it as an object.
+        let mut imports = imports::with_built_in(references, &root, &imports::STANDARD_OPTIONS, Lenient)?;
         check_file_count(&imports, &root)?;
         let messages = indexed_messages(sources::reexported(&root, &imports).unwrap_or(&root), budget)?;
-        for file in imports.iter_mut().map(|(_, file)| file).chain([&mut root]) {
-            // Messages do not need these, and their types may be in a missing import.
-            file.services.clear();
-            remove_extensions(&mut file.definitions);
-        }
-        let types = sources::link(&mut imports, &mut root, budget)?;
+        let types = sources::link_messages(&mut imports, &mut root, budget)?;
         let files: Vec<_> = imports.into_iter().map(|(_, file)| file).chain([root]).collect();
         Ok(ProtobufSchema {
             pool: pool::build(&files, &types)?,
@@ -205,12 +201,5 @@ fn check_file_count(imports: &[(String, ProtoFile)], root: &ProtoFile) -> Result
     match paths.len().max(imports.len()) <= FILES_MAX {
         true => Ok(()),
         false => Err(format!("the schema imports more than {FILES_MAX} files")),
-    }
-}
-
-fn remove_extensions(definitions: &mut Definitions) {
-    definitions.extensions.clear();
-    for message in &mut definitions.messages {
-        remove_extensions(&mut message.nested);
     }
 }

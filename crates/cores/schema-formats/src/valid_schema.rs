@@ -7,6 +7,7 @@ use crate::fingerprint::Fingerprint;
 use crate::incompatibility::{Incompatibility, TooComplex};
 use crate::json_schema::ValidJsonSchema;
 use crate::protobuf::ValidProtobuf;
+use crate::strictness::Strictness;
 
 /// Parser errors can contain long quotes from the schema.
 const REASON_CHARS_MAX: usize = 500;
@@ -19,12 +20,22 @@ pub enum ValidSchema {
 }
 
 impl ValidSchema {
+    /// For a new version.
     pub fn parse(definition: &Definition) -> Result<Self, String> {
+        Self::parse_with(definition, Strictness::Strict)
+    }
+
+    /// If both modes accept a schema, their results are the same.
+    pub fn parse_with(definition: &Definition, strictness: Strictness) -> Result<Self, String> {
         let sources = &definition.sources;
         match definition.kind {
-            SchemaKind::Avro => ValidAvro::parse(sources).map(Self::Avro),
-            SchemaKind::Protobuf => ValidProtobuf::parse(sources).map(Box::new).map(Self::Protobuf),
-            SchemaKind::Json => ValidJsonSchema::parse(sources).map(Box::new).map(Self::Json),
+            SchemaKind::Avro => ValidAvro::parse(sources, strictness).map(Self::Avro),
+            SchemaKind::Protobuf => ValidProtobuf::parse(sources, strictness)
+                .map(Box::new)
+                .map(Self::Protobuf),
+            SchemaKind::Json => ValidJsonSchema::parse(sources, strictness)
+                .map(Box::new)
+                .map(Self::Json),
         }
         .map_err(|reason| reason.chars().take(REASON_CHARS_MAX).collect())
     }
@@ -34,6 +45,14 @@ impl ValidSchema {
         match self {
             Self::Avro(schema) => schema.invalid_name(),
             Self::Protobuf(_) | Self::Json(_) => None,
+        }
+    }
+
+    /// See [`ValidJsonSchema::unchecked_rule`].
+    pub fn unchecked_rule(&self, is_late: &dyn Fn() -> bool) -> Option<String> {
+        match self {
+            Self::Json(schema) => schema.unchecked_rule(is_late),
+            Self::Avro(_) | Self::Protobuf(_) => None,
         }
     }
 

@@ -75,6 +75,8 @@ pub(super) struct Parser {
     pub(super) declarations: Vec<Declaration>,
     /// The first rule of the specification that a schema breaks, although its messages can be decoded.
     pub(super) violation: Option<String>,
+    /// The first violation with which a schema cannot be printed, compared or enforced.
+    pub(super) unsupported: Option<String>,
     /// The first name with characters that the specification forbids. Some libraries and registries accept such names.
     pub(super) invalid_name: Option<String>,
     /// The named types, in the order in which their declarations end.
@@ -130,11 +132,16 @@ impl Parser {
         self.violation = self.violation.take().or(checked.err());
     }
 
+    fn record_unsupported(&mut self, reason: String) {
+        self.record_violation(Err(reason.clone()));
+        self.unsupported.get_or_insert(reason);
+    }
+
     fn node(&mut self, json: &ExactJson, namespace: &str) -> Result<usize, String> {
         if self.depth > DEPTH_MAX {
-            self.record_violation(Err(format!(
+            self.record_unsupported(format!(
                 "the schema has more than {DEPTH_MAX} levels of nested types"
-            )));
+            ));
         }
         self.depth += 1;
         let node = self.any_type(json, namespace);
@@ -149,8 +156,11 @@ impl Parser {
                 let branches = branches.iter().map(|branch| self.branch(branch, namespace));
                 let branches = branches.collect::<Result<Vec<_>, _>>()?;
                 let is_union = |branch: &Branch| matches!(self.nodes.get(branch.node), Some(Node::Union(_)));
+                if branches.iter().any(is_union) {
+                    self.record_unsupported("a union cannot be a branch of a union".to_owned());
+                }
                 let names = branches.iter().map(|branch| &*branch.name);
-                self.record_violation(specification::check_union(names, branches.iter().any(is_union)));
+                self.record_violation(specification::check_union(names));
                 Ok(self.push(Node::Union(branches), "union"))
             }
             ExactJson::Object(_) => self.complex(json, namespace),
@@ -193,10 +203,10 @@ impl Parser {
         let part = |name: &str| json.get(name).ok_or_else(|| format!("a type has no {name}"));
         let kind = part("type")?;
         let Some(kind) = kind.as_str() else {
-            self.record_violation(Err(format!(
+            self.record_unsupported(format!(
                 "the attribute type must be a name, not {}",
                 kind.summary()
-            )));
+            ));
             return self.node(kind, namespace);
         };
         let node = match kind {

@@ -9,10 +9,7 @@ use crate::exact_json::ExactJson;
 
 const ORDERS: [&str; 3] = ["ascending", "descending", "ignore"];
 
-pub(super) fn check_union<'a>(names: impl Iterator<Item = &'a str>, has_union: bool) -> Result<(), String> {
-    if has_union {
-        return Err("a union cannot be a branch of a union".to_owned());
-    }
+pub(super) fn check_union<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     repeated(names).map_or(Ok(()), |name| Err(format!("a union has the branch {name} twice")))
 }
 

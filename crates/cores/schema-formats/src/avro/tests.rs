@@ -7,6 +7,7 @@ mod validation;
 use serde_json::json;
 
 use super::*;
+use crate::Strictness;
 
 const ORDER: &str = r#"{"type": "record", "name": "Order", "namespace": "shop", "fields": [
     {"name": "id", "type": "long"},
@@ -35,7 +36,7 @@ fn valid(texts: &[&str]) -> Result<ValidAvro, String> {
         name: String::new(),
         text: (*text).to_owned(),
     };
-    ValidAvro::parse(&Vec::from_iter(texts.iter().map(source)))
+    ValidAvro::parse(&Vec::from_iter(texts.iter().map(source)), Strictness::Strict)
 }
 
 fn encode(schema: &AvroSchema, json: &Value) -> Result<Vec<u8>, EncodeError> {

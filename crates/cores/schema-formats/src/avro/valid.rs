@@ -9,6 +9,7 @@ use crate::definition::Source;
 use crate::encode_error::EncodeError;
 use crate::fingerprint::{Fingerprint, FingerprintBuilder};
 use crate::incompatibility::{Incompatibility, TooComplex};
+use crate::strictness::Strictness;
 
 /// An Avro schema that follows the specification. Namespaces and the defaults of fields are not checked.
 #[derive(Debug)]
@@ -24,11 +25,16 @@ pub struct ValidAvro {
 impl ValidAvro {
     /// Each source may refer to types of those before it. The last source is the schema itself.
     ///
-    /// Fails if a source breaks a rule of the specification, or has more than 64 levels of nested types.
-    pub fn parse(sources: &[Source]) -> Result<Self, String> {
+    /// Fails if a source has more than 64 levels of nested types. The lenient mode accepts most violations of the
+    /// specification.
+    pub fn parse(sources: &[Source], strictness: Strictness) -> Result<Self, String> {
         let mut parser = Parser::default();
         let (root, json) = parser.add_all(sources)?;
-        if let Some(violation) = parser.violation {
+        let violation = match strictness {
+            Strictness::Strict => parser.violation.take(),
+            Strictness::Lenient => parser.unsupported.take(),
+        };
+        if let Some(violation) = violation {
             return Err(violation);
         }
         let normalized = Form::Normalized.rewrite(&json);

@@ -34,6 +34,8 @@ pub(super) struct Graph {
     pub(super) has_unevaluated: bool,
     /// The location of the first rule that is invalid, or whose target is unknown.
     first_skipped: Option<String>,
+    /// Describes the first invalid value that has made the lenient mode skip a rule.
+    pub(super) first_invalid: Option<String>,
 }
 
 #[derive(Debug)]

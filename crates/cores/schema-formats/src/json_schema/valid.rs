@@ -12,7 +12,7 @@ use crate::fingerprint::Fingerprint;
 use crate::incompatibility::{Incompatibility, TooComplex};
 use crate::strictness::Strictness;
 
-/// A schema of the drafts 4 to 2020-12, whose keywords have the right types and whose `$ref`s all have a target.
+/// A schema of the drafts 4 to 2020-12. In the strict mode, its keywords have the right types, and each `$ref` has a target.
 #[derive(Debug)]
 pub struct ValidJsonSchema {
     json: ExactJson,
@@ -22,9 +22,9 @@ pub struct ValidJsonSchema {
 
 impl ValidJsonSchema {
     /// The last source is the schema itself. Without `$schema`, its draft is 7. A `$ref` never loads a file or a URL.
-    pub fn parse(sources: &[Source]) -> Result<Self, String> {
+    pub fn parse(sources: &[Source], strictness: Strictness) -> Result<Self, String> {
         let mut documents = parse_documents(sources)?;
-        let graph = Graph::parse(&documents, Strictness::Strict)?;
+        let graph = Graph::parse(&documents, strictness)?;
         let (_, json) = documents.pop().ok_or("the schema is missing")?;
         Ok(ValidJsonSchema {
             fingerprint: fingerprint(&json),
@@ -52,6 +52,13 @@ impl ValidJsonSchema {
     /// they can. Paths begin with `#/`.
     pub fn incompatibilities(&self, writer: &Self) -> Result<Vec<Incompatibility>, TooComplex> {
         compatibility::incompatibilities(&self.graph, &writer.graph)
+    }
+
+    /// Why validation skips a rule: it is invalid, or the patterns need too much memory. It may miss the latter once
+    /// `is_late` returns true.
+    pub fn unchecked_rule(&self, is_late: &dyn Fn() -> bool) -> Option<String> {
+        let invalid = self.graph.first_invalid.clone();
+        invalid.or_else(|| self.graph.patterns.check_memory(is_late).err())
     }
 
     /// Compiles the patterns, and returns an estimate of their memory. It can be far larger than their text.

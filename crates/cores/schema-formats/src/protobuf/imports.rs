@@ -37,17 +37,14 @@ pub(super) static STANDARD_OPTIONS: LazyLock<TypeTable> = LazyLock::new(|| {
     linker::link(&mut files, &mut ProtoFile::default(), &mut NameBudget::new()).unwrap_or_default()
 });
 
-/// Returns the built-in files that are needed, and then `references`. All files have their paths.
+/// Returns the built-in files that are needed, and then `references`. All files have their paths. `options` defines
+/// the options that are read from built-in files.
 pub(super) fn with_built_in(
     references: Vec<(String, ProtoFile)>,
     root: &ProtoFile,
+    options: &TypeTable,
     strictness: Strictness,
 ) -> Result<Vec<(String, ProtoFile)>, String> {
-    // The tools need the option `map_entry` of `google.protobuf.Struct` to show it as an object.
-    let options = match strictness {
-        Strictness::Strict => &TypeTable::default(),
-        Strictness::Lenient => &*STANDARD_OPTIONS,
-    };
     let imports = references
         .iter()
         .map(|(_, file)| file)

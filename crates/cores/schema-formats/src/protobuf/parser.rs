@@ -1,14 +1,15 @@
 //! Parses `.proto` text (<https://protobuf.dev/reference/protobuf/>).
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use prost_reflect::prost_types::field_descriptor_proto::Label;
 
 use super::cursor::{TokenCursor, is_identifier};
 use super::syntax::{
-    Definitions, EDITIONS, ENUM_NUMBERS, Enum, EnumValue, ExtensionRanges, FIELD_NUMBERS, Field,
-    IMPORT_KINDS, Import, ImportKind, LABELS, Message, Method, MethodMessage, Oneof, ProtoFile, Reservation,
-    Service, Syntax, UNKNOWN_EDITION, VISIBILITIES, is_map_key, meaning,
+    Constant, Definitions, EDITIONS, ENUM_NUMBERS, Enum, EnumValue, ExtensionRanges, FIELD_NUMBERS, Field,
+    IMPORT_KINDS, Import, ImportKind, LABELS, Message, Method, MethodMessage, Oneof, ProtoFile, ProtoOption,
+    Reservation, Service, Syntax, UNKNOWN_EDITION, VISIBILITIES, is_enabled, is_map_key, meaning,
 };
 use crate::strictness::Strictness;
 
@@ -277,6 +278,16 @@ impl ProtoParser<'_> {
             }
             Ok(())
         })?;
+        // Other registries accept aliases without the option.
+        let numbers: BTreeSet<i64> = enumeration.values.iter().map(|value| value.number).collect();
+        if self.strictness == Strictness::Lenient
+            && numbers.len() < enumeration.values.len()
+            && !is_enabled(&enumeration.options, "allow_alias")
+        {
+            let enabled = Constant::Word("true".to_owned());
+            enumeration.options.retain(|option| option.name != "allow_alias");
+            enumeration.options.push(ProtoOption::new("allow_alias", enabled));
+        }
         Ok(enumeration)
     }
 

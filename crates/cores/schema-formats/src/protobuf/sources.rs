@@ -3,7 +3,7 @@
 use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine};
 
 use super::imports::STANDARD_OPTIONS;
-use super::syntax::{ImportKind, ProtoFile};
+use super::syntax::{Definitions, ImportKind, ProtoFile};
 use super::types::{NameBudget, TypeTable};
 use super::{descriptor_reader, linker, parser};
 use crate::definition::Source;
@@ -54,6 +54,26 @@ pub(super) fn link(
         fallback: Some(&STANDARD_OPTIONS),
         ..linker::link(imports, root, budget)?
     })
+}
+
+/// Removes services and extensions first. Messages do not need them, and their types may be in a missing import.
+pub(super) fn link_messages(
+    imports: &mut [(String, ProtoFile)],
+    root: &mut ProtoFile,
+    budget: &mut NameBudget,
+) -> Result<TypeTable, String> {
+    for file in imports.iter_mut().map(|(_, file)| file).chain([&mut *root]) {
+        file.services.clear();
+        remove_extensions(&mut file.definitions);
+    }
+    link(imports, root, budget)
+}
+
+fn remove_extensions(definitions: &mut Definitions) {
+    definitions.extensions.clear();
+    for message in &mut definitions.messages {
+        remove_extensions(&mut message.nested);
+    }
 }
 
 /// The imported file, if `file` consists of one `import public`. Message indexes then select its messages.

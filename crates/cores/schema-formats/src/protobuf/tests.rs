@@ -5,6 +5,7 @@ use prost_reflect::prost::encoding::encode_varint;
 use serde_json::json;
 
 use super::*;
+use crate::Strictness;
 
 pub(super) fn schema(text: &str) -> Result<ProtobufSchema, String> {
     ProtobufSchema::parse(&[Source {
@@ -132,6 +133,7 @@ fn schemas_that_only_other_registries_accept_can_be_used() {
         r#"syntax = "proto3"; import "validate.proto"; message A { int32 a = 1 [(validate.rules).int32.gt = 0]; }"#,
         r#"syntax = "proto3"; message A { int32 a = 1; extend Missing { int32 b = 9; } }"#,
         r#"syntax = "proto3"; message A { int32 a = 1; } service S { rpc Get(Missing) returns (A); }"#,
+        r#"syntax = "proto3"; message A { int32 a = 1; } enum E { X = 0; Y = 0; }"#,
         r#"edition = "2023"; message A { optional int32 a = 1; }"#,
         r#"edition = "2099"; message A { int32 a = 1; }"#,
     ] {
@@ -139,7 +141,12 @@ fn schemas_that_only_other_registries_accept_can_be_used() {
             name: String::new(),
             text: text.to_owned(),
         }];
-        assert!(ValidProtobuf::parse(&sources).is_err(), "{text}");
+        assert!(
+            ValidProtobuf::parse(&sources, Strictness::Strict).is_err(),
+            "{text}"
+        );
+        let stored = ValidProtobuf::parse(&sources, Strictness::Lenient);
+        assert_eq!(stored.is_err(), text.contains("2099"), "{text}");
         assert_eq!(encode(text, r#"{"a": 7}"#).unwrap(), [8, 7], "{text}");
         assert_eq!(decode(text, &[0, 8, 7], &[]), Ok(json!({"a": 7})), "{text}");
     }

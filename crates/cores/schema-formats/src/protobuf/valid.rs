@@ -1,4 +1,4 @@
-//! A Protobuf schema as a registry needs it: checked strictly, and with all its options.
+//! A Protobuf schema as a registry needs it, with all its options.
 
 mod canonical;
 mod compatibility;
@@ -7,19 +7,21 @@ mod printer;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 
 use self::compatibility::ComparedSchema;
 use self::printer::print;
-use super::sources::{descriptor, link, read, read_references, reexported};
-use super::syntax::ProtoFile;
+use super::sources::{descriptor, link, link_messages, read, read_references, reexported};
+use super::syntax::{ImportKind, ProtoFile, Syntax, UNKNOWN_EDITION};
 use super::types::{MessageType, NameBudget, TypeTable};
 use super::{descriptor_reader, descriptor_writer, imports, parser, payload, take_index_path};
 use crate::definition::Source;
 use crate::encode_error::EncodeError;
 use crate::fingerprint::{Fingerprint, FingerprintBuilder};
 use crate::incompatibility::{Incompatibility, TooComplex};
-use crate::strictness::Strictness::Strict;
+use crate::strictness::Strictness;
 
 /// Limits the types with which one record is checked.
 const POSSIBLE_TYPES_MAX: usize = 16;
@@ -29,6 +31,8 @@ pub struct ValidProtobuf {
     /// With the names and the order of the source.
     text: String,
     canonical: ProtoFile,
+    /// The imports that are neither references nor built in.
+    missing_imports: BTreeSet<String>,
     types: TypeTable,
     /// The full names of the outer messages.
     messages: Vec<String>,
@@ -41,26 +45,30 @@ pub struct ValidProtobuf {
 impl ValidProtobuf {
     /// The last source is the schema. The others are its references, named by their import paths. Each one is `.proto`
     /// text or a `FileDescriptorProto` in base64.
-    pub fn parse(sources: &[Source]) -> Result<Self, String> {
+    pub fn parse(sources: &[Source], strictness: Strictness) -> Result<Self, String> {
         let (root, references) = sources.split_last().ok_or("the schema is missing")?;
         let budget = &mut NameBudget::new();
-        let files = read_references(references, Strict, budget)?;
-        let mut file = read(root, Strict, budget)?;
-        let mut imports = imports::with_built_in(files, &file, Strict)?;
+        let files = read_references(references, strictness, budget)?;
+        let mut file = read(root, strictness, budget)?;
+        let mut imports = imports::with_built_in(files, &file, &TypeTable::default(), strictness)?;
         if let Some(descriptor) = descriptor(root) {
             // Custom options can only be read once their definitions are linked. Continuing with the text ensures that
             // the stored schema is the one that was checked.
-            let types = link(&mut imports, &mut file, budget)?;
-            let compiled = descriptor_reader::read(&descriptor, &types, Strict, budget)?;
-            file = parser::parse(&print(&compiled)?, Strict)?;
+            let types = link_with(strictness, &mut imports, &mut file, budget)?;
+            let compiled = descriptor_reader::read(&descriptor, &types, strictness, budget)?;
+            file = parser::parse(&print(&compiled)?, strictness)?;
+        }
+        if file.syntax == Syntax::Edition(UNKNOWN_EDITION) {
+            return Err("its edition is not supported".to_owned());
         }
         let text = print(&file)?;
-        let types = link(&mut imports, &mut file, budget)?;
+        let types = link_with(strictness, &mut imports, &mut file, budget)?;
         canonical::canonicalize(&mut file, &types, budget)?;
         let mut fingerprint = FingerprintBuilder::new();
         fingerprint.add(print(&normalize::with_same_indexes(file.clone()))?);
         Ok(ValidProtobuf {
             text,
+            missing_imports: missing_imports(&file, &imports),
             types,
             messages: outer_messages(&file),
             reexported: reexported(&file, &imports).map(outer_messages),
@@ -95,9 +103,13 @@ impl ValidProtobuf {
         }
     }
 
-    /// The `FileDescriptorProto` in base64. It lacks the options that have no definition or do not match it.
+    /// The `FileDescriptorProto` in base64. It lacks the options that have no definition or do not match it. As in
+    /// Confluent's registry, it also lacks missing imports, because clients could not load them.
     pub fn serialized(&self) -> String {
-        BASE64_STANDARD.encode(descriptor_writer::write(&self.canonical, &self.types))
+        let mut file = self.canonical.clone();
+        file.imports
+            .retain(|import| !self.missing_imports.contains(&import.path));
+        BASE64_STANDARD.encode(descriptor_writer::write(&file, &self.types))
     }
 
     /// Why consumers with this schema cannot read the messages of `writer`. Paths have the form `#/Order/Item/2`, with
@@ -193,6 +205,27 @@ impl ValidProtobuf {
             types: &self.types,
         }
     }
+}
+
+fn link_with(
+    strictness: Strictness,
+    imports: &mut [(String, ProtoFile)],
+    file: &mut ProtoFile,
+    budget: &mut NameBudget,
+) -> Result<TypeTable, String> {
+    match link(imports, file, budget) {
+        Err(_) if strictness == Strictness::Lenient => link_messages(imports, file, budget),
+        linked => linked,
+    }
+}
+
+fn missing_imports(file: &ProtoFile, imports: &[(String, ProtoFile)]) -> BTreeSet<String> {
+    let known: BTreeSet<&String> = imports.iter().map(|(path, _)| path).collect();
+    file.imports
+        .iter()
+        .filter(|import| import.kind != ImportKind::Option && !known.contains(&import.path))
+        .map(|import| import.path.clone())
+        .collect()
 }
 
 fn outer_messages(file: &ProtoFile) -> Vec<String> {

@@ -54,9 +54,18 @@ impl Graph {
         while let Some((id, schema)) = parser.unread.pop_front() {
             let keywords = Keywords::new(schema, parser.references.draft_of(schema));
             let node = parser.node(&keywords);
-            if let (Some(invalid), Strictness::Strict) = (keywords.invalid.get(), strictness) {
-                let (place, found) = (parser.references.locate(invalid.value), invalid.value.summary());
-                return Err(format!("expected {} at {place}, not {found}", invalid.expected));
+            if let Some(invalid) = keywords.invalid.get() {
+                let reason = || {
+                    let (place, found) = (parser.references.locate(invalid.value), invalid.value.summary());
+                    format!("expected {} at {place}, not {found}", invalid.expected)
+                };
+                match strictness {
+                    Strictness::Strict => return Err(reason()),
+                    Strictness::Lenient if keywords.skipped.get().is_some() => {
+                        parser.graph.first_invalid.get_or_insert_with(reason);
+                    }
+                    Strictness::Lenient => {}
+                }
             }
             if let (Some(rule), None) = (keywords.skipped.get(), &parser.graph.first_skipped) {
                 parser.graph.first_skipped = Some(parser.references.locate(rule));

@@ -11,6 +11,8 @@ const COMPILED_BYTES_MAX: usize = 64 << 20;
 const SIZES: [usize; 3] = [32 << 10, 256 << 10, 2 << 20];
 /// The memory for each byte of a pattern, without counted repetitions.
 const BYTES_PER_LETTER: usize = 256;
+/// The library expands each class of characters before it applies a limit.
+const BYTES_PER_CLASS: usize = 16 << 10;
 /// For each search. The library does not report how many it has used, so each search is charged for a share of them.
 const BACKTRACKS_MAX: usize = 20_000;
 /// Look-around, atomic groups, possessive quantifiers, word boundaries and backreferences.
@@ -37,6 +39,22 @@ pub(crate) struct CompiledPattern {
     backtracks: bool,
 }
 
+/// The memory for the patterns of one schema.
+#[derive(Default)]
+struct PatternBudget {
+    used_bytes: usize,
+    /// Whether a pattern was skipped for lack of memory.
+    is_exceeded: bool,
+}
+
+impl PatternBudget {
+    fn has_room(&mut self, bytes: usize) -> bool {
+        let has_room = self.used_bytes + bytes <= COMPILED_BYTES_MAX;
+        self.is_exceeded |= !has_room;
+        has_room
+    }
+}
+
 impl Patterns {
     pub(super) fn add(&mut self, text: &str) -> PatternId {
         self.texts.insert_full(text.to_owned()).0
@@ -49,10 +67,24 @@ impl Patterns {
     /// Has `None` for a pattern that is too large, or whose syntax is unknown. Serializers know several dialects.
     pub(crate) fn compiled(&self) -> &[Option<CompiledPattern>] {
         self.compiled.get_or_init(|| {
-            let mut bytes_left = COMPILED_BYTES_MAX;
-            let compile = |text: &String| CompiledPattern::new(text, &mut bytes_left);
+            let mut budget = PatternBudget::default();
+            let compile = |text: &String| CompiledPattern::new(text, &mut budget);
             self.texts.iter().map(compile).collect()
         })
+    }
+
+    /// Fails if [`Self::compiled`] skips a pattern for lack of memory. It keeps only one pattern at a time.
+    pub(crate) fn check_memory(&self, is_late: &dyn Fn() -> bool) -> Result<(), String> {
+        let mut budget = PatternBudget::default();
+        for text in self.texts.iter().take_while(|_| !is_late()) {
+            if CompiledPattern::new(text, &mut budget).is_none() && budget.is_exceeded {
+                return Err(format!(
+                    "the patterns need more than {} MiB, so {text:.100} cannot be checked",
+                    COMPILED_BYTES_MAX >> 20
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// An estimate of the memory for the compiled patterns.
@@ -75,7 +107,11 @@ impl Patterns {
 }
 
 impl CompiledPattern {
-    fn new(text: &str, bytes_left: &mut usize) -> Option<Self> {
+    fn new(text: &str, budget: &mut PatternBudget) -> Option<Self> {
+        if classes(text) > COMPILED_BYTES_MAX / BYTES_PER_CLASS {
+            budget.is_exceeded = true;
+            return None;
+        }
         let syntax = without_property_names(text);
         let backtracks = BACKTRACKING_SYNTAX.iter().any(|part| syntax.contains(part));
         let count = |letters: &[char]| {
@@ -92,12 +128,14 @@ impl CompiledPattern {
         SIZES.into_iter().find_map(|bytes_max| {
             // Once for the program, and once for the states that searches keep.
             let memory_bytes = 2 * bytes_max * pieces + text_bytes;
-            let after_success = bytes_left.checked_sub(memory_bytes)?;
+            if !budget.has_room(memory_bytes) {
+                return None;
+            }
             let Ok(regex) = JavaRegex::with_limits(text, bytes_max, BACKTRACKS_MAX) else {
-                *bytes_left = bytes_left.saturating_sub(bytes_max * large_pieces + text_bytes);
+                budget.used_bytes += bytes_max * large_pieces + text_bytes;
                 return None;
             };
-            *bytes_left = after_success;
+            budget.used_bytes += memory_bytes;
             Some(CompiledPattern {
                 regex,
                 bytes_max,
@@ -121,6 +159,15 @@ impl CompiledPattern {
     pub(crate) fn is_found_in(&self, text: &str) -> Result<bool, BacktrackLimit> {
         self.regex.is_found_in(text)
     }
+}
+
+/// At least the number of classes, such as `[a-z]` and `\w`.
+fn classes(pattern: &str) -> usize {
+    let escaped = pattern.split('\\').skip(1);
+    pattern.matches('[').count()
+        + escaped
+            .filter(|rest| rest.starts_with(char::is_alphabetic))
+            .count()
 }
 
 /// Turns `\p{L}+` into `\p+`, which does not look like a possessive quantifier.

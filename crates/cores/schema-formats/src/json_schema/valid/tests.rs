@@ -11,7 +11,7 @@ pub(crate) fn parse(own: &str, references: &[(&str, &str)]) -> Result<ValidJsonS
         name: name.to_owned(),
         text: text.to_owned(),
     });
-    ValidJsonSchema::parse(&sources.collect::<Vec<_>>())
+    ValidJsonSchema::parse(&sources.collect::<Vec<_>>(), Strictness::Strict)
 }
 
 pub(crate) fn schema(own: &str) -> ValidJsonSchema {
@@ -67,7 +67,7 @@ fn errors_say_what_is_wrong_and_where() {
             .unwrap_err()
             .starts_with("the reference a is not valid JSON")
     );
-    assert!(ValidJsonSchema::parse(&[]).is_err());
+    assert!(ValidJsonSchema::parse(&[], Strictness::Strict).is_err());
 }
 
 #[test]
@@ -172,6 +172,14 @@ fn the_memory_of_patterns_is_reported() {
     assert_eq!(schema("{}").pattern_bytes(), 0);
     assert!((1..128 << 10).contains(&schema(r#"{"pattern": "^[a-z]+$"}"#).pattern_bytes()));
     assert!(schema(r#"{"pattern": "^\\p{L}{1,20}$"}"#).pattern_bytes() > 256 << 10);
+}
+
+#[test]
+fn a_pattern_with_too_many_classes_is_never_compiled() {
+    let many = schema(&format!(r#"{{"pattern": "(?U){}"}}"#, r"\\W".repeat(5000)));
+    assert_eq!(many.pattern_bytes(), 0);
+    assert!(many.unchecked_rule(&|| false).unwrap().contains("64 MiB"));
+    assert_eq!(schema(r#"{"pattern": "("}"#).unchecked_rule(&|| false), None);
 }
 
 #[test]

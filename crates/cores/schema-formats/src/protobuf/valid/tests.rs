@@ -13,7 +13,10 @@ fn parse_all(texts: &[&str]) -> Result<ValidProtobuf, String> {
         name: format!("{number}.proto"),
         text: (*text).to_owned(),
     };
-    ValidProtobuf::parse(&(1..).zip(texts).map(source).collect::<Vec<_>>())
+    ValidProtobuf::parse(
+        &(1..).zip(texts).map(source).collect::<Vec<_>>(),
+        Strictness::Strict,
+    )
 }
 
 fn parse(text: &str) -> ValidProtobuf {

@@ -13,10 +13,11 @@ const FILES: [[&str; 2]; 4] = text_and_descriptor!("rules", "proto2", "proto3", 
 
 fn parse_with_rules(text: &str) -> Result<ValidProtobuf, String> {
     let sources = [("rules.proto", FILES[0][0]), ("", text)];
-    ValidProtobuf::parse(&sources.map(|(name, text)| Source {
+    let sources = sources.map(|(name, text)| Source {
         name: name.to_owned(),
         text: text.to_owned(),
-    }))
+    });
+    ValidProtobuf::parse(&sources, Strictness::Strict)
 }
 
 #[test]
