@@ -301,6 +301,14 @@ groups:
           manual: docs/operating/monitoring.md#schema-registry
           summary: "The schema registry has skipped {{ $value }} records of its topic."
           description: "Schemas or their configs may be missing. The gateways' logs have the offsets and the reasons."
+      - alert: StromSchemaIdsConflict
+        expr: max(strom_schema_registry_conflicting_ids{job="strom"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          manual: docs/operating/monitoring.md#schema-registry
+          summary: "{{ $value }} schema ids have two different schemas."
+          description: "Clients that need these ids get an error, and new schemas are refused. `strom cluster doctor` lists the ids."
 
       # Clients
       - alert: StromGatewayErrors
@@ -355,7 +363,7 @@ groups:
         annotations:
           manual: docs/operating/findings.md#mirror
           summary: "{{ $value }} partitions of the mirror {{ $labels.mirror }} can no longer be copied."
-          description: "strom mirror describe --partitions shows the reasons. Delete a topic here to copy it again."
+          description: "strom mirror describe --partitions shows the reasons. strom mirror failover keeps the records of a topic, and strom mirror recopy copies it again."
       - alert: StromMirrorDiverged
         expr: sum by (mirror) (strom_mirror_partitions{job="strom",state="diverged"}) > 0
         labels: { severity: warning }

@@ -4,6 +4,7 @@ mod failover;
 mod http;
 mod logins;
 mod ownership;
+mod stored_schemas;
 mod validation;
 
 use serde_json::{Value, json};

@@ -135,8 +135,10 @@ pub fn is_known(registry: &Registry, request: &Request) -> bool {
         && match request.route {
             Route::Guid(guid) => registry.versions.of_guid(guid).next().is_some(),
             Route::Id(id, IdRoute::Schema | IdRoute::Text) => {
-                let mut versions = registry.versions.of_id(&(subject.context.clone(), id));
-                versions.any(|version| subject.contains(&version.subject))
+                let id = (subject.context.clone(), id);
+                let mut versions = registry.versions.of_id(&id);
+                !registry.versions.doubtful_ids().contains(&id)
+                    && versions.any(|version| subject.contains(&version.subject))
             }
             _ => false,
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strom_schema_formats::{
-    Definition, Fingerprint, REFERENCES_MAX, SchemaKind, Source, ValidSchema, resolve_avro,
+    Definition, Fingerprint, REFERENCES_MAX, SchemaKind, Source, Strictness, ValidSchema, resolve_avro,
 };
 
 use crate::error::RegistryError;
@@ -11,13 +11,30 @@ use crate::schema::{SCHEMA_TYPES, SchemaVersion, StoredSchema, VersionKey};
 use crate::subject::Subject;
 use crate::versions::Versions;
 
-/// Includes indirect references.
-const SOURCES_BYTES_MAX: usize = 1 << 20;
+/// Both include indirect references.
+#[derive(Clone, Copy)]
+struct SourceLimits {
+    bytes: usize,
+    references: usize,
+}
+
+const REQUEST_LIMITS: SourceLimits = SourceLimits {
+    bytes: 1 << 20,
+    references: REFERENCES_MAX,
+};
+/// Only another registry or an import can store a schema beyond the limits of a request.
+const STORED_LIMITS: SourceLimits = SourceLimits {
+    bytes: 4 << 20,
+    references: STORED_REFERENCES_MAX,
+};
+pub(crate) const STORED_REFERENCES_MAX: usize = 1000;
+const PROBLEM_CHARS_MAX: usize = 200;
 
 /// The sources of a schema, each after those that it refers to.
 struct Sources<'a> {
     versions: &'a Versions,
     kind: SchemaKind,
+    limits: SourceLimits,
     names: BTreeSet<&'a str>,
     keys: BTreeSet<VersionKey>,
     sources: Vec<Source>,
@@ -27,9 +44,12 @@ struct Sources<'a> {
 impl<'a> Sources<'a> {
     fn add(&mut self, name: &str, subject: &Subject, schema: &'a StoredSchema) -> Result<(), RegistryError> {
         self.bytes += name.len() + schema.text.len();
-        if self.bytes > SOURCES_BYTES_MAX {
-            let limit = format!("with its references, it may have {SOURCES_BYTES_MAX} bytes");
+        if self.bytes > self.limits.bytes {
+            let limit = format!("with its references, it may have {} bytes", self.limits.bytes);
             return Err(RegistryError::SchemaTooLarge(limit));
+        }
+        if schema.references.len() > self.limits.references {
+            return Err(too_many_references());
         }
         for reference in &schema.references {
             let key = reference.target(subject);
@@ -39,7 +59,7 @@ impl<'a> Sources<'a> {
             if !self.names.insert(&reference.name) || is_repeated {
                 continue;
             }
-            if self.names.len() > REFERENCES_MAX {
+            if self.names.len() > self.limits.references {
                 return Err(too_many_references());
             }
             self.add(&reference.name, &target.subject, &target.schema)?;
@@ -65,10 +85,11 @@ pub(crate) fn too_many_references() -> RegistryError {
 }
 
 impl Versions {
-    pub(crate) fn definition(
+    fn definition(
         &self,
         subject: &Subject,
         schema: &StoredSchema,
+        limits: SourceLimits,
     ) -> Result<Definition, RegistryError> {
         let kind = schema.kind().ok_or_else(|| {
             let known = SCHEMA_TYPES.map(|(name, _)| name).join(", ");
@@ -77,6 +98,7 @@ impl Versions {
         let mut sources = Sources {
             versions: self,
             kind,
+            limits,
             names: BTreeSet::new(),
             keys: BTreeSet::new(),
             sources: Vec::new(),
@@ -87,24 +109,48 @@ impl Versions {
         Ok(Definition { kind, sources })
     }
 
+    pub(crate) fn stored_definition(&self, version: &SchemaVersion) -> Result<Definition, RegistryError> {
+        self.definition(&version.subject, &version.schema, STORED_LIMITS)
+    }
+
+    /// For the schema in a request.
     pub(crate) fn parse(
         &self,
         subject: &Subject,
         schema: &StoredSchema,
+        strictness: Strictness,
     ) -> Result<ValidSchema, RegistryError> {
-        ValidSchema::parse(&self.definition(subject, schema)?).map_err(RegistryError::InvalidSchema)
+        let definition = self.definition(subject, schema, REQUEST_LIMITS)?;
+        ValidSchema::parse_with(&definition, strictness).map_err(RegistryError::InvalidSchema)
+    }
+
+    /// The rules for new versions do not apply, because another registry may have accepted it.
+    pub(crate) fn parse_stored(&self, version: &SchemaVersion) -> Result<ValidSchema, RegistryError> {
+        ValidSchema::parse_with(&self.stored_definition(version)?, Strictness::Lenient)
+            .map_err(RegistryError::InvalidSchema)
+    }
+
+    /// Why the schema cannot be parsed, or why validation skips one of its rules.
+    pub(crate) fn parse_problem<'a>(&self, version: &'a SchemaVersion) -> Option<&'a str> {
+        let compute = || {
+            let problem = match self.parse_stored(version) {
+                Ok(parsed) => parsed.unchecked_rule(&|| false)?,
+                Err(RegistryError::InvalidSchema(reason)) => reason,
+                Err(error) => error.to_string(),
+            };
+            Some(problem.chars().take(PROBLEM_CHARS_MAX).collect())
+        };
+        version.parse_results.problem.get_or_init(compute).as_deref()
     }
 
     /// The text of an Avro schema with the definitions of all types that it refers to.
     pub(crate) fn resolved_avro(&self, version: &SchemaVersion) -> Result<String, RegistryError> {
-        let definition = self.definition(&version.subject, &version.schema)?;
-        resolve_avro(&definition.sources).map_err(RegistryError::InvalidSchema)
+        resolve_avro(&self.stored_definition(version)?.sources).map_err(RegistryError::InvalidSchema)
     }
 
-    /// `None` if the schema cannot be parsed.
     pub(crate) fn fingerprint<'a>(&self, version: &'a SchemaVersion) -> Option<&'a Fingerprint> {
-        let compute = || self.compute_fingerprint(&version.subject, &version.schema);
-        version.fingerprints.stored.get_or_init(compute).as_ref()
+        let compute = || fingerprint(&version.schema, self.parse_stored(version).ok().as_ref());
+        version.parse_results.fingerprint.get_or_init(compute).as_ref()
     }
 
     /// The fingerprint of [`Self::resolved_avro`].
@@ -114,12 +160,23 @@ impl Versions {
                 text: self.resolved_avro(version).ok()?,
                 ..StoredSchema::default()
             };
-            self.compute_fingerprint(&version.subject, &resolved)
+            let parsed = self.parse(&version.subject, &resolved, Strictness::Lenient);
+            Some(parsed.ok()?.fingerprint().clone())
         };
-        version.fingerprints.resolved.get_or_init(compute).as_ref()
+        version
+            .parse_results
+            .resolved_fingerprint
+            .get_or_init(compute)
+            .as_ref()
     }
+}
 
-    fn compute_fingerprint(&self, subject: &Subject, schema: &StoredSchema) -> Option<Fingerprint> {
-        Some(self.parse(subject, schema).ok()?.fingerprint().clone())
+/// A schema that could not be parsed has the fingerprint of its JSON, because serializers print it again.
+pub(crate) fn fingerprint(schema: &StoredSchema, parsed: Option<&ValidSchema>) -> Option<Fingerprint> {
+    let has_json = schema.kind() != Some(SchemaKind::Protobuf) && schema.text.len() <= REQUEST_LIMITS.bytes;
+    match parsed {
+        Some(parsed) => Some(parsed.fingerprint().clone()),
+        None if has_json => Fingerprint::of_json(&schema.text),
+        None => None,
     }
 }

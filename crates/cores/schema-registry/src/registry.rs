@@ -4,17 +4,16 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use serde::Deserialize;
-use serde_json::Value;
 use thiserror::Error;
 
 use crate::config::Config;
-use crate::id_counter::IdCounter;
+use crate::id_counter::{HighestIds, IdCounter};
 use crate::json;
 use crate::mode::Mode;
 use crate::record::{Key, Record};
 use crate::schema::{DEFAULT_TYPE, SchemaVersion};
 use crate::subject::{Context, Subject};
-use crate::versions::{ContextId, Versions};
+use crate::versions::Versions;
 
 /// Limits the memory for a topic that another program writes. Strom's own writes stop far earlier.
 const LOADED_BYTES_MAX: usize = 512 << 20;
@@ -43,8 +42,6 @@ pub struct Registry {
     /// Without the default context.
     pub(crate) contexts: OrdSet<Context>,
     pub(crate) ids: IdCounter,
-    /// Ids that another registry has stored with different texts. These may still be the same schema.
-    pub(crate) doubtful_ids: OrdSet<ContextId>,
     keys: OrdMap<Key, StoredKey>,
     pub(crate) bytes: usize,
     unreadable: usize,
@@ -84,6 +81,10 @@ impl Registry {
     /// About the memory that the records take.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub fn highest_ids(&self) -> &HighestIds {
+        self.ids.highest_ids()
     }
 
     pub fn unreadable_records(&self) -> usize {
@@ -140,14 +141,6 @@ impl Registry {
         version.schema.schema_type.take_if(|name| name == DEFAULT_TYPE);
         self.ids.record(&version.subject.context, version.id);
         self.add_context(&version.subject.context);
-        let id = version.context_id();
-        let other = self
-            .versions
-            .of_id(&id)
-            .find(|other| other.key() != version.key());
-        if other.is_some_and(|other| !has_same_json(other, &version)) {
-            self.doubtful_ids.insert(id);
-        }
         self.versions.insert(version);
     }
 
@@ -256,12 +249,4 @@ impl Registry {
             .into_iter()
             .chain(others.map(move |context| context.subject(&name)))
     }
-}
-
-/// Karapace sorts the keys of a schema when it writes it a second time.
-fn has_same_json(one: &SchemaVersion, other: &SchemaVersion) -> bool {
-    let json = |version: &SchemaVersion| serde_json::from_str::<Value>(&version.schema.text).ok();
-    let has_same_text =
-        one.schema.text == other.schema.text || json(one).is_some_and(|one| Some(one) == json(other));
-    has_same_text && one.schema.references == other.schema.references
 }

@@ -118,6 +118,11 @@ impl Request {
     pub(crate) fn subject(&self, text: &str) -> Subject {
         self.context.clone().unwrap_or_default().resolve(text)
     }
+
+    /// The parameter `subject`. Without it, this is the context of the request.
+    pub(crate) fn subject_in_query(&self) -> Subject {
+        self.subject(self.query.get("subject").unwrap_or_default())
+    }
 }
 
 fn route(method: Method, segments: &[&str], context: &Context) -> Result<Option<Route>, RegistryError> {

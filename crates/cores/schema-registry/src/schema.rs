@@ -1,5 +1,6 @@
 //! A schema as the registry stores it, and the versions of subjects that use it.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use md5::{Digest, Md5};
@@ -9,7 +10,7 @@ use uuid::Uuid;
 
 use crate::data_contract::DataContract;
 use crate::json::Object;
-use crate::subject::Subject;
+use crate::subject::{Context, Subject};
 
 pub(crate) const SCHEMA_TYPES: [(&str, SchemaKind); 3] = [
     ("JSON", SchemaKind::Json),
@@ -59,14 +60,15 @@ pub(crate) struct SchemaVersion {
     #[serde(flatten)]
     pub(crate) unknown: Object,
     #[serde(skip)]
-    pub(crate) fingerprints: Arc<Fingerprints>,
+    pub(crate) parse_results: Arc<ParseResults>,
 }
 
-/// Each is computed when it is first needed. `None` if the schema cannot be parsed.
+/// Each is computed when it is first needed.
 #[derive(Debug, Default)]
-pub(crate) struct Fingerprints {
-    pub(crate) stored: OnceLock<Option<Fingerprint>>,
-    pub(crate) resolved: OnceLock<Option<Fingerprint>>,
+pub(crate) struct ParseResults {
+    pub(crate) fingerprint: OnceLock<Option<Fingerprint>>,
+    pub(crate) resolved_fingerprint: OnceLock<Option<Fingerprint>>,
+    pub(crate) problem: OnceLock<Option<String>>,
 }
 
 impl StoredSchema {
@@ -77,6 +79,14 @@ impl StoredSchema {
     pub(crate) fn kind(&self) -> Option<SchemaKind> {
         let mut known = SCHEMA_TYPES.into_iter();
         known.find_map(|(name, kind)| (name == self.type_name()).then_some(kind))
+    }
+
+    /// The references by their names, without their order and the spelling of their subjects.
+    pub(crate) fn targets(&self, from: &Subject) -> BTreeSet<(&str, VersionKey)> {
+        let references = self.references.iter();
+        references
+            .map(|reference| (reference.name.as_str(), reference.target(from)))
+            .collect()
     }
 
     /// Confluent's registry computes the same value, and its serializers can put it into a record's header.
@@ -95,6 +105,12 @@ impl StoredSchema {
 impl Reference {
     pub(crate) fn target(&self, from: &Subject) -> VersionKey {
         (from.context.resolve(&self.subject), self.version)
+    }
+
+    /// Names the context, so that the reference has the same target everywhere.
+    pub(crate) fn qualify(&mut self, context: &Context) {
+        let target = context.resolve(&self.subject);
+        self.subject = format!(":{}:{}", target.context.as_str(), target.name);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the registry: scenarios in `scenarios/`, and random histories.
 
 mod histories;
+mod inspection;
 mod limits;
 mod scenario;
 mod topic;

@@ -14,6 +14,7 @@ pub use self::batch_schemas::{ParsedSchema, SchemaCache, SchemaCacheKey};
 use self::topic_subjects::TopicSubjects;
 use crate::registry::Registry;
 use crate::schema::SchemaVersion;
+use crate::versions::Versions;
 
 /// The different ids in one batch. Each costs a search.
 const IDS_MAX: usize = 1000;
@@ -29,6 +30,7 @@ pub struct Violation {
 pub struct Validator<'a> {
     settings: &'a SchemaValidation,
     is_late: &'a dyn Fn() -> bool,
+    versions: &'a Versions,
     subjects: TopicSubjects<'a>,
     schemas: BatchSchemas<'a>,
     searches: BTreeMap<(MessagePart, SchemaId), IdSearch<'a>>,
@@ -37,8 +39,19 @@ pub struct Validator<'a> {
 /// What the registry has for an id.
 struct IdSearch<'a> {
     version: Option<&'a SchemaVersion>,
+    has_conflict: bool,
     /// The record types whose subjects were found to have the id.
     record_names: BTreeSet<String>,
+}
+
+impl<'a> IdSearch<'a> {
+    fn new(versions: &Versions, version: Option<&'a SchemaVersion>) -> Self {
+        IdSearch {
+            version,
+            has_conflict: version.is_some_and(|version| versions.has_conflict(&version.context_id())),
+            record_names: BTreeSet::new(),
+        }
+    }
 }
 
 impl<'a> Validator<'a> {
@@ -51,6 +64,7 @@ impl<'a> Validator<'a> {
         Validator {
             settings,
             is_late: &|| false,
+            versions: &registry.versions,
             subjects: TopicSubjects::new(registry, topic, settings.context.as_deref()),
             schemas: BatchSchemas::new(&registry.versions, cache),
             searches: BTreeMap::new(),
@@ -115,14 +129,19 @@ impl<'a> Validator<'a> {
             ))
         };
         let is_named_by_topic = strategy == SubjectNameStrategy::Topic;
-        let search = self.searches.entry((part, id)).or_insert_with(|| IdSearch {
-            version: match is_named_by_topic {
+        let search = self.searches.entry((part, id)).or_insert_with(|| {
+            let version = match is_named_by_topic {
                 true => subjects.own_version(&subject(""), id),
                 false => subjects.any_version(id),
-            },
-            record_names: BTreeSet::new(),
+            };
+            IdSearch::new(self.versions, version)
         });
         let version = search.version.ok_or_else(|| foreign(None))?;
+        if search.has_conflict {
+            return Err(invalid(format!(
+                "has the schema id {id}, which has two different schemas"
+            )));
+        }
         if is_named_by_topic && !self.settings.checks_payload {
             return Ok(());
         }

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
+use strom_schema_formats::Fingerprint;
 use uuid::Uuid;
 
-use crate::schema::{LATEST, SchemaVersion, VersionKey};
+use crate::schema::{LATEST, SchemaVersion, StoredSchema, VersionKey};
 use crate::subject::{Context, Subject};
 
 /// A schema id is unique within its context.
@@ -20,18 +21,30 @@ pub(crate) struct Versions {
     by_guid: OrdSet<(Uuid, VersionKey)>,
     /// A version, and one that refers to it.
     referrers: OrdSet<(VersionKey, VersionKey)>,
+    /// Ids that another registry has stored with different texts. These may still be the same schema.
+    doubtful_ids: OrdSet<ContextId>,
 }
 
 #[derive(Clone, Debug)]
 struct IndexedVersion {
     version: Arc<SchemaVersion>,
     guid: Uuid,
+    /// The first value of this key and id, if it had another text. Confluent's registry would ignore the later one.
+    replaced: Option<Arc<SchemaVersion>>,
 }
 
 impl Versions {
     pub(crate) fn insert(&mut self, version: SchemaVersion) {
         let key = version.key();
+        let differs = |other: &SchemaVersion| !has_same_json(&other.schema, &version.schema);
+        let old = self.by_key.get(&key).filter(|old| old.version.id == version.id);
+        let first = old.map(|old| old.replaced.as_ref().unwrap_or(&old.version));
+        let replaced = first.filter(|first| differs(first)).cloned();
         self.delete(&key);
+        let id = version.context_id();
+        if replaced.is_some() || self.of_id(&id).next().is_some_and(differs) {
+            self.doubtful_ids.insert(id);
+        }
         let guid = version.schema.guid();
         self.by_id.insert((version.id, key.clone()));
         self.by_guid.insert((guid, key.clone()));
@@ -40,7 +53,14 @@ impl Versions {
                 .insert((reference.target(&version.subject), key.clone()));
         }
         let version = Arc::new(version);
-        self.by_key.insert(key, IndexedVersion { version, guid });
+        self.by_key.insert(
+            key,
+            IndexedVersion {
+                version,
+                guid,
+                replaced,
+            },
+        );
     }
 
     pub(crate) fn delete(&mut self, key: &VersionKey) {
@@ -60,6 +80,21 @@ impl Versions {
 
     pub(crate) fn get(&self, key: &VersionKey) -> Option<&SchemaVersion> {
         self.by_key.get(key).map(|indexed| &*indexed.version)
+    }
+
+    pub(crate) fn doubtful_ids(&self) -> &OrdSet<ContextId> {
+        &self.doubtful_ids
+    }
+
+    /// The version, and the different one with its id that it has replaced.
+    pub(crate) fn with_replaced<'a>(
+        &'a self,
+        version: &'a SchemaVersion,
+    ) -> impl Iterator<Item = &'a SchemaVersion> {
+        let indexed = self.by_key.get(&version.key());
+        [version]
+            .into_iter()
+            .chain(indexed.and_then(|indexed| indexed.replaced.as_deref()))
     }
 
     pub(crate) fn guid(&self, version: &SchemaVersion) -> Uuid {
@@ -131,6 +166,14 @@ impl Versions {
     ) -> impl DoubleEndedIterator<Item = &SchemaVersion> + use<'_> {
         self.of_subject(subject).filter(|version| !version.deleted)
     }
+}
+
+/// Karapace sorts the keys of a schema when it writes it a second time.
+fn has_same_json(one: &StoredSchema, other: &StoredSchema) -> bool {
+    let json = |schema: &StoredSchema| Fingerprint::of_json(&schema.text);
+    one.schema_type == other.schema_type
+        && one.references == other.references
+        && (one.text == other.text || json(one).is_some_and(|one| Some(one) == json(other)))
 }
 
 impl SchemaVersion {

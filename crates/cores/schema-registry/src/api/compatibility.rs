@@ -27,12 +27,18 @@ pub(super) fn test(call: Call<'_>, subject: &Subject, number: Option<i32>) -> Ou
     };
     let is_verbose = call.flag("verbose");
     let candidate = Candidate::new(call, subject, SchemaRequest::parse(call)?.schema);
-    let reasons =
-        match candidate.and_then(|candidate| candidate.check_names(call, subject).map(|()| candidate)) {
-            Ok(candidate) => reasons(call, subject, &candidate, earlier.into_iter()),
-            Err(error @ RegistryError::InvalidSchema(_)) if is_verbose => vec![error.to_string()],
-            Err(error) => return Err(error),
-        };
+    let checked = candidate.and_then(|candidate| match candidate.check_new(call, subject) {
+        Ok(parsed) => Ok(reasons(call, subject, &candidate, parsed, earlier.into_iter())),
+        // A registration would find the stored version.
+        Err(error) => {
+            let stored = candidate.find(call, earlier.into_iter(), &candidate.schema.contract);
+            stored.map(|_| Vec::new()).ok_or(error)
+        }
+    });
+    let reasons = match checked {
+        Err(error @ RegistryError::InvalidSchema(_)) if is_verbose => vec![error.to_string()],
+        checked => checked?,
+    };
     match is_verbose {
         true => answer(&json!({ "is_compatible": reasons.is_empty(), "messages": reasons })),
         false => answer(&json!({ "is_compatible": reasons.is_empty() })),
@@ -44,6 +50,7 @@ pub(super) fn reasons<'a>(
     call: Call<'_>,
     subject: &Subject,
     candidate: &Candidate,
+    new: &ValidSchema,
     earlier: impl DoubleEndedIterator<Item = &'a SchemaVersion>,
 ) -> Vec<String> {
     let config = call.registry.config_of(subject);
@@ -62,8 +69,8 @@ pub(super) fn reasons<'a>(
         .rev()
         .filter(|old| group_of(&old.schema.contract) == group);
     for old in in_group.take(level.depth()).take_while(|_| call.has_time()) {
-        let mut reasons = match call.registry.versions.parse(&old.subject, &old.schema) {
-            Ok(parsed) => compare(&candidate.parsed, &parsed, level),
+        let mut reasons = match call.registry.versions.parse_stored(old) {
+            Ok(parsed) => compare(new, &parsed, level),
             Err(error) => vec![format!(
                 "Cannot compare with version {}. {error}. Set the subject's compatibility to NONE to register anyway",
                 old.version

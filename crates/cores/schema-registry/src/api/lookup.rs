@@ -1,9 +1,7 @@
 //! Parses the schema in a request, and finds it among the versions of a subject.
 
-use std::collections::BTreeSet;
-
 use serde::Deserialize;
-use strom_schema_formats::{REFERENCES_MAX, ValidSchema};
+use strom_schema_formats::{Fingerprint, Strictness, ValidSchema};
 use strom_security::acl::Operation;
 
 use super::reading::not_found;
@@ -11,7 +9,7 @@ use super::{Call, Outcome, response};
 use crate::data_contract::DataContract;
 use crate::error::RegistryError;
 use crate::json;
-use crate::references::{missing_reference, too_many_references};
+use crate::references::{STORED_REFERENCES_MAX, fingerprint, missing_reference, too_many_references};
 use crate::schema::{DEFAULT_TYPE, LATEST, SchemaVersion, StoredSchema};
 use crate::subject::Subject;
 use crate::versions::Versions;
@@ -55,10 +53,14 @@ impl SchemaRequest {
     }
 }
 
-/// A valid schema from a request, with the text that would be stored.
+/// The schema in a request. It can match a stored version even if it would be refused as a new one.
 pub(super) struct Candidate {
+    /// With the text that would be stored.
     pub(super) schema: StoredSchema,
-    pub(super) parsed: ValidSchema,
+    sent_text: String,
+    /// By the rules for new versions.
+    parsed: Result<ValidSchema, RegistryError>,
+    fingerprint: Option<Fingerprint>,
 }
 
 impl Candidate {
@@ -70,7 +72,7 @@ impl Candidate {
         if schema.text.trim().is_empty() {
             return Err(RegistryError::EmptySchema);
         }
-        if schema.references.len() > REFERENCES_MAX {
+        if schema.references.len() > STORED_REFERENCES_MAX {
             return Err(too_many_references());
         }
         let versions = &call.registry.versions;
@@ -82,48 +84,71 @@ impl Candidate {
             }
             reference.version = target.ok_or_else(|| missing_reference(&key))?.version;
         }
-        let mut parsed = versions.parse(subject, &schema)?;
         let normalize = call.flag("normalize") || call.registry.config_of(subject).normalize == Some(true);
-        let text = parsed.text(normalize);
-        if text != schema.text {
-            schema.text = text;
-            // Also proves that the text can be read again, within the limits.
-            parsed = versions.parse(subject, &schema)?;
-        }
-        Ok(Candidate { schema, parsed })
+        let sent_text = schema.text.clone();
+        let mut parse = |strictness| parse_and_print(versions, subject, &mut schema, normalize, strictness);
+        let parsed = parse(Strictness::Strict);
+        let lenient = parsed.is_err().then(|| parse(Strictness::Lenient).ok()).flatten();
+        Ok(Candidate {
+            fingerprint: fingerprint(&schema, parsed.as_ref().ok().or(lenient.as_ref())),
+            schema,
+            sent_text,
+            parsed,
+        })
     }
 
     /// Only for new versions. Clients must still find the versions that another registry has accepted.
-    pub(super) fn check_names(&self, call: Call<'_>, subject: &Subject) -> Result<(), RegistryError> {
-        match self.parsed.invalid_name() {
-            Some(reason) if call.registry.config_of(subject).validate_new_schemas != Some(false) => {
-                Err(RegistryError::InvalidSchema(format!(
-                    "{reason}. The config validateNewSchemas=false allows such names"
-                )))
+    pub(super) fn check_new(&self, call: Call<'_>, subject: &Subject) -> Result<&ValidSchema, RegistryError> {
+        let parsed = self.parsed.as_ref().map_err(Clone::clone)?;
+        if call.registry.config_of(subject).validate_new_schemas == Some(false) {
+            return Ok(parsed);
+        }
+        let refusal = |reason: &str, allowed: &str| {
+            RegistryError::InvalidSchema(format!(
+                "{reason}. The config validateNewSchemas=false allows such {allowed}"
+            ))
+        };
+        if let Some(reason) = parsed.invalid_name() {
+            return Err(refusal(reason, "names"));
+        }
+        // A subject that has such a version already must still be able to evolve.
+        let versions = &call.registry.versions;
+        let has_problem = |latest| versions.parse_problem(latest).is_some();
+        match parsed.unchecked_rule(call.caller.is_late) {
+            Some(reason) if !versions.find(subject, LATEST).is_some_and(has_problem) => {
+                Err(refusal(&reason, "patterns"))
             }
+            _ => Ok(parsed),
+        }
+    }
+
+    /// An import is refused only if no client could read its text.
+    pub(super) fn check_import(&self, is_plain_text: bool) -> Result<(), RegistryError> {
+        let is_readable = self.schema.kind().is_some() && (is_plain_text || self.fingerprint.is_some());
+        match &self.parsed {
+            Err(error) if !is_readable => Err(error.clone()),
             _ => Ok(()),
         }
     }
 
     /// Whether the version has this schema, whatever its contract.
     pub(super) fn is_in(&self, versions: &Versions, version: &SchemaVersion) -> bool {
-        let stored = &version.schema;
-        let references = |schema: &StoredSchema| -> BTreeSet<_> {
-            let all = schema.references.iter();
-            all.map(|reference| (reference.name.clone(), reference.target(&version.subject)))
-                .collect()
-        };
+        let (stored, own) = (&version.schema, self.fingerprint.as_ref());
         if stored.schema_type != self.schema.schema_type {
             return false;
         }
-        if references(stored) == references(&self.schema) {
-            return stored.text == self.schema.text
-                || versions.fingerprint(version) == Some(self.parsed.fingerprint());
+        if stored.targets(&version.subject) == self.schema.targets(&version.subject) {
+            return self.has_text_of(version) || own.is_some() && versions.fingerprint(version) == own;
         }
         // Avro's generated classes contain the definitions of all types that their schema refers to.
         self.schema.references.is_empty()
             && stored.schema_type.is_none()
-            && versions.resolved_fingerprint(version) == Some(self.parsed.fingerprint())
+            && own.is_some()
+            && versions.resolved_fingerprint(version) == own
+    }
+
+    fn has_text_of(&self, version: &SchemaVersion) -> bool {
+        version.schema.text == self.schema.text || version.schema.text == self.sent_text
     }
 
     /// Finds this schema with the given contract. The same text comes first, and then the latest version.
@@ -137,8 +162,7 @@ impl Candidate {
             .rev()
             .take_while(|_| call.has_time())
             .filter(|version| contract.matches(&version.schema.contract, version.version));
-        let (same_text, others): (Vec<_>, Vec<_>) =
-            among.partition(|version| version.schema.text == self.schema.text);
+        let (same_text, others): (Vec<_>, Vec<_>) = among.partition(|version| self.has_text_of(version));
         same_text
             .into_iter()
             .chain(others)
@@ -155,12 +179,37 @@ impl Candidate {
     }
 }
 
+/// Replaces the text by the one that would be stored, unless it fails.
+fn parse_and_print(
+    versions: &Versions,
+    subject: &Subject,
+    schema: &mut StoredSchema,
+    normalize: bool,
+    strictness: Strictness,
+) -> Result<ValidSchema, RegistryError> {
+    let parsed = versions.parse(subject, schema, strictness)?;
+    let text = parsed.text(normalize);
+    if text == schema.text {
+        return Ok(parsed);
+    }
+    drop(parsed);
+    let printed = StoredSchema {
+        text,
+        ..schema.clone()
+    };
+    // Also proves that the text can be read again, within the limits.
+    let parsed = versions.parse(subject, &printed, strictness)?;
+    *schema = printed;
+    Ok(parsed)
+}
+
 pub(super) fn lookup(call: Call<'_>, subject: &Subject) -> Outcome {
     call.check(Operation::Describe, subject)?;
     let (schema, with_deleted) = (SchemaRequest::parse(call)?.schema, call.flag("deleted"));
     let versions = &call.registry.versions;
     let exists =
         |subject: &Subject| versions.of_subject(subject).next().is_some() && call.may_describe(subject);
+    let mut refusal = None;
     for namesake in call
         .registry
         .namesakes(subject)
@@ -181,13 +230,12 @@ pub(super) fn lookup(call: Call<'_>, subject: &Subject) -> Outcome {
         };
         let found = find(&schema.contract).or_else(|| find(&candidate.completed_contract(call, &namesake)));
         if let Some(found) = found {
+            versions.check_unique(&found.context_id())?;
             return response::version(call, found);
         }
+        if namesake == *subject {
+            refusal = candidate.parsed.err();
+        }
     }
-    Err(not_found(
-        call,
-        subject,
-        with_deleted,
-        RegistryError::SchemaNotFound,
-    ))
+    Err(refusal.unwrap_or_else(|| not_found(call, subject, with_deleted, RegistryError::SchemaNotFound)))
 }

@@ -17,7 +17,7 @@ use crate::versions::ContextId;
 
 /// The subject or context in which a request looks for its id.
 pub(super) fn subject_of_id(registry: &Registry, request: &Request) -> Subject {
-    registry.resolve_alias(&request.subject(request.query.get("subject").unwrap_or_default()))
+    registry.resolve_alias(&request.subject_in_query())
 }
 
 /// A deserializer only knows the subject's name, so the id belongs to the first context in which that subject has it.
@@ -35,16 +35,24 @@ fn locate(registry: &Registry, subject: &Subject, id: i32) -> ContextId {
 }
 
 pub(super) fn by_id(call: Call<'_>, id: i32, route: IdRoute) -> Outcome {
-    let located = locate(call.registry, &subject_of_id(call.registry, call.request), id);
+    let subject = subject_of_id(call.registry, call.request);
+    let located = locate(call.registry, &subject, id);
     let versions = || call.registry.versions.of_id(&located);
     let first = first_if_readable(call, versions(), &id)?;
     let listed = versions().filter(|version| !version.deleted || call.flag("deleted"));
     let listed = listed.filter(|version| call.may_describe(&version.subject));
     let query = &call.request.query;
     match route {
-        IdRoute::Text => response::text(call, first),
+        IdRoute::Text => {
+            let visible = visible_version(call, &located, &subject)?;
+            response::text(call, visible.unwrap_or(first))
+        }
         IdRoute::Schema => {
-            let mut fields = response::schema_fields(call, first)?;
+            let visible = visible_version(call, &located, &subject)?;
+            // Confluent's registry names a subject only if the request has a subject or a context.
+            let is_asked = query.get("subject").is_some() || call.request.context.is_some();
+            let names_subject = is_asked && visible.is_some();
+            let mut fields = response::id_fields(call, visible.unwrap_or(first), names_subject)?;
             if call.flag("fetchMaxId") {
                 fields.insert("maxId".to_owned(), call.registry.ids.highest(&located.0).into());
             }
@@ -64,12 +72,37 @@ pub(super) fn by_id(call: Call<'_>, id: i32, route: IdRoute) -> Outcome {
     }
 }
 
+/// A version with the id that the client may describe, preferably of the subject in its request.
+fn visible_version<'a>(
+    call: Call<'a>,
+    id: &ContextId,
+    requested: &Subject,
+) -> Result<Option<&'a SchemaVersion>, RegistryError> {
+    let versions = &call.registry.versions;
+    versions.check_unique(id)?;
+    let is_visible = |version: &&SchemaVersion| call.may_describe(&version.subject);
+    let own = versions
+        .of_id(id)
+        .filter(|version| version.subject.name == requested.name);
+    let live = versions.of_id(id).filter(|version| !version.deleted);
+    Ok(own
+        .last()
+        .into_iter()
+        .chain(live)
+        .chain(versions.of_id(id))
+        .find(is_visible))
+}
+
 pub(super) fn by_guid(call: Call<'_>, guid: Uuid) -> Outcome {
     let versions = || call.registry.versions.of_guid(guid);
     let first = first_if_readable(call, versions(), &guid)?;
     // Each context resolves the references in its own way.
-    let own = versions().find(|version| call.may_describe(&version.subject));
-    answer(&response::schema_fields(call, own.unwrap_or(first))?)
+    let requested = call.request.subject_in_query().context;
+    let in_context = versions().filter(|version| version.subject.context == requested);
+    let is_visible = |version: &&SchemaVersion| call.may_describe(&version.subject);
+    let visible = in_context.chain(versions()).find(is_visible);
+    let readable = visible.or_else(|| versions().find(|version| call.may_read(version)));
+    answer(&response::id_fields(call, readable.unwrap_or(first), false)?)
 }
 
 pub(super) fn ids_of_guid(call: Call<'_>, guid: Uuid) -> Outcome {

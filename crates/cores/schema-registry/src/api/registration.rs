@@ -8,6 +8,7 @@ use strom_security::acl::Operation;
 use super::lookup::{Candidate, SchemaRequest};
 use super::{Call, Outcome, compatibility, response};
 use crate::error::RegistryError;
+use crate::id_conflicts::conflict_error;
 use crate::json::Object;
 use crate::mode::Mode;
 use crate::record::{Key, TENANT};
@@ -36,6 +37,7 @@ pub(super) fn register(call: Call<'_>, subject: &Subject) -> Outcome {
     }
     let candidate = Candidate::new(call, subject, request.schema.clone())?;
     if let Some(existing) = find_existing(call, subject, &request, &candidate) {
+        versions.check_unique(&existing.context_id())?;
         return response::version(call, existing);
     }
     call.check_writable(subject)?;
@@ -86,6 +88,7 @@ fn add_version(
     requested: Option<i32>,
     candidate: Candidate,
 ) -> Result<SchemaVersion, RegistryError> {
+    let parsed = candidate.check_new(call, subject)?;
     let (versions, number) = (&call.registry.versions, next_number(call, subject)?);
     if requested.is_some_and(|requested| requested != LATEST && requested != number) {
         return Err(RegistryError::InvalidSchema(format!(
@@ -100,9 +103,11 @@ fn add_version(
     if let Some(deleted) = targets.find(|key| versions.get(key).is_none_or(|target| target.deleted)) {
         return Err(missing_reference(&deleted));
     }
-    candidate.check_names(call, subject)?;
-    check_ids_are_unique(call)?;
-    let reasons = compatibility::reasons(call, subject, &candidate, versions.live(subject));
+    // A person must decide which schema the records use.
+    if let Some(id) = versions.conflicts().next() {
+        return Err(conflict_error("New schemas are refused", id));
+    }
+    let reasons = compatibility::reasons(call, subject, &candidate, parsed, versions.live(subject));
     if !reasons.is_empty() {
         let subject = subject.to_string();
         return Err(RegistryError::Incompatible { subject, reasons });
@@ -139,31 +144,6 @@ fn next_id(call: Call<'_>, subject: &Subject) -> Result<i32, RegistryError> {
     })
 }
 
-/// Another registry may have given one id to two schemas. A person must decide which one the records use.
-fn check_ids_are_unique(call: Call<'_>) -> Result<(), RegistryError> {
-    let versions = &call.registry.versions;
-    for id in &call.registry.doubtful_ids {
-        let mut users = versions.of_id(id);
-        let Some(first) = users.next() else { continue };
-        let is_same = |other: &SchemaVersion| {
-            let has_same_text = other.schema.text == first.schema.text
-                || versions
-                    .fingerprint(first)
-                    .is_some_and(|first| Some(first) == versions.fingerprint(other));
-            has_same_text && other.schema.references == first.schema.references
-        };
-        if !users.all(is_same) {
-            let (context, id) = id;
-            return Err(RegistryError::NotPermitted(format!(
-                "New schemas are refused, because the id {id} has two different schemas. List them with \
-                 /schemas/ids/{id}/versions?deleted=true&subject=:{}:, and delete the wrong one permanently.",
-                context.as_str()
-            )));
-        }
-    }
-    Ok(())
-}
-
 /// Stores a schema with the id and version that it has in another registry. It replaces nothing.
 fn import(
     call: Call<'_>,
@@ -173,6 +153,8 @@ fn import(
     id: i32,
 ) -> Result<SchemaVersion, RegistryError> {
     call.check_cluster(Operation::Alter)?;
+    let is_plain = is_plain_text(&request.schema);
+    candidate.check_import(is_plain)?;
     let versions = &call.registry.versions;
     let number = request.version.filter(|number| *number > 0);
     let number = number.map_or_else(|| next_number(call, subject), Ok)?;
@@ -191,7 +173,7 @@ fn import(
             )));
         }
         // The GUID depends on the text, and records may contain it.
-        None if is_plain_text(&request.schema) => StoredSchema {
+        None if is_plain => StoredSchema {
             text: request.schema.text,
             ..candidate.schema
         },
@@ -216,7 +198,7 @@ fn new_version(subject: &Subject, version: i32, id: i32, schema: StoredSchema) -
         schema,
         deleted: false,
         unknown: Object::new(),
-        fingerprints: Default::default(),
+        parse_results: Default::default(),
     }
 }
 

@@ -45,9 +45,7 @@ impl History {
         assert_eq!(self.topic.compacted().contents(), self.topic.contents());
         for version in self.topic.registry.versions.all() {
             let versions = &self.topic.registry.versions;
-            versions
-                .parse(&version.subject, &version.schema)
-                .expect("no reference is lost");
+            versions.parse_stored(version).expect("no reference is lost");
         }
     }
 
@@ -55,7 +53,7 @@ impl History {
         if let Some(backup) = self.backup.take() {
             let id = format!("{}+", self.topic.origin.id);
             self.topic = backup;
-            (self.topic.origin.id, self.topic.origin.is_recovered) = (id, true);
+            (self.topic.origin.id, self.topic.origin.incidents) = (id, "restored".to_owned());
             // Until its first change, a restored cluster has the same state as the backup.
             self.topic
                 .call("PUT", "/config", r#"{"compatibility":"NONE"}"#)

@@ -11,7 +11,7 @@ use super::scenario::avro_record;
 use super::topic::Topic;
 use crate::{Record, Validator};
 
-fn register(topic: &mut Topic, subject: &str, request: &Value) -> u16 {
+pub(super) fn register(topic: &mut Topic, subject: &str, request: &Value) -> u16 {
     let registered = topic.call(
         "POST",
         &format!("/subjects/{subject}/versions"),
@@ -28,7 +28,7 @@ fn reference(name: &str) -> Value {
     json!({ "name": name, "subject": name, "version": 1 })
 }
 
-fn stored(subject: &str, version: u32, id: u32, schema: &Value) -> Record {
+pub(super) fn stored(subject: &str, version: u32, id: u32, schema: &Value) -> Record {
     let key = json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 });
     let value = json!({ "subject": subject, "version": version, "id": id, "schema": schema.to_string() });
     Record {
@@ -105,6 +105,14 @@ fn the_size_of_a_schema_includes_its_references() {
     );
     let request = json!({ "schema": fixed("B", 600_000), "references": [reference("A")] });
     assert_eq!(register(&mut topic, "B", &request), 42209);
+}
+
+#[test]
+fn a_stored_schema_beyond_the_limits_of_a_new_one_is_found_and_enforced() {
+    let (mut topic, large) = (Topic::new(), fixed("A", 1 << 20));
+    topic.append(stored("t-value", 1, 1, &large));
+    assert_eq!(register(&mut topic, "t-value", &json!({ "schema": large })), 200);
+    assert_eq!(violations(&topic, [1]), [""; 0]);
 }
 
 #[test]

@@ -63,7 +63,7 @@ fn run(topic: &mut Topic, line: &str) -> Vec<String> {
         "compact" => *topic = topic.compacted(),
         "copy" | "restore" => {
             topic.origin.id.push('+');
-            topic.origin.is_recovered = command == "restore";
+            topic.origin.incidents = if command == "restore" { "restored" } else { "" }.to_owned();
         }
         "append" => {
             let (key, value) = rest

@@ -25,7 +25,7 @@ impl Topic {
             registry: Registry::default(),
             origin: Origin {
                 id: "first".to_owned(),
-                is_recovered: false,
+                ..Origin::default()
             },
             acls: None,
         }

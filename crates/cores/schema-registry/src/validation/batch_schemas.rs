@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_schema_formats::ValidSchema;
+use strom_schema_formats::{Strictness, ValidSchema};
 use uuid::Uuid;
 
 use crate::schema::SchemaVersion;
@@ -64,11 +64,12 @@ impl<'a> BatchSchemas<'a> {
 fn load(versions: &Versions, cache: &dyn SchemaCache, version: &SchemaVersion) -> ParsedSchema {
     let key = SchemaCacheKey(version.context_id(), versions.guid(version));
     cache.get(&key).unwrap_or_else(|| {
-        let definition = versions.definition(&version.subject, &version.schema);
+        let definition = versions.stored_definition(version);
         let sources = definition.iter().flat_map(|definition| &definition.sources);
         let text_bytes: usize = sources.map(|source| source.text.len()).sum();
         let definition = definition.map_err(|error| error.to_string());
-        let parsed = Arc::new(definition.and_then(|definition| ValidSchema::parse(&definition)));
+        let parse = |definition| ValidSchema::parse_with(&definition, Strictness::Lenient);
+        let parsed = Arc::new(definition.and_then(parse));
         let memory_bytes = MEMORY_PER_TEXT_BYTE * text_bytes + expansion_bytes(&parsed);
         cache.insert(key, parsed.clone(), memory_bytes);
         parsed

@@ -1,13 +1,23 @@
 //! DescribeSchemaRegistry (key 20004, only in Strom): where this gateway serves the schema registry, and its health.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use strom_kafka_codec::messages::{DescribeSchemaRegistryRequest, DescribeSchemaRegistryResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
 use strom_security::acl::Operation;
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 
 use super::call::unary;
 use super::{Call, Start};
 use crate::error_codes::kafka;
 use crate::gateway_state::GatewayState;
+use crate::schema_registry::Snapshot;
+
+/// For parsing the stored schemas. The next request continues where this one has stopped.
+const PARSING_MAX: Duration = Duration::from_secs(3);
+const EXAMPLES_MAX: usize = 20;
 
 pub(super) fn start(call: Call, body: Decoder) -> Start {
     unary(call, body, handle)
@@ -42,6 +52,10 @@ async fn health(gateway: &GatewayState) -> DescribeSchemaRegistryResponse {
         let registry = &snapshot.registry;
         (registry.version_count(), registry.unreadable_records())
     });
+    let problems = match &snapshot {
+        Ok(snapshot) => problems(snapshot.clone()).await,
+        Err(_) => DescribeSchemaRegistryResponse::default(),
+    };
     let (name, image) = (
         gateway.schema_registry().topic.name().to_owned(),
         gateway.metadata().image(),
@@ -61,6 +75,31 @@ async fn health(gateway: &GatewayState) -> DescribeSchemaRegistryResponse {
         versions: i64::try_from(versions).unwrap_or(i64::MAX),
         unreadable_records: i64::try_from(unreadable_records).unwrap_or(i64::MAX),
         topic: ByteStr::from(name),
-        ..Default::default()
+        ..problems
     }
+}
+
+/// A count stays -1 if it is unknown.
+async fn problems(snapshot: Arc<Snapshot>) -> DescribeSchemaRegistryResponse {
+    let began = Instant::now();
+    let inspected = spawn_blocking(move || {
+        let (registry, mut response) = (&snapshot.registry, DescribeSchemaRegistryResponse::default());
+        (response.conflicting_ids, response.conflicting_id_examples) = summary(&registry.conflicting_ids());
+        if let Some(unparsable) = registry.unparsable_schemas(&|| began.elapsed() >= PARSING_MAX) {
+            (response.unparsable_schemas, response.unparsable_schema_examples) = summary(&unparsable);
+        }
+        response
+    });
+    inspected.await.unwrap_or_default()
+}
+
+/// The number of problems, and the first ones.
+fn summary(problems: &[impl ToString]) -> (i64, Vec<ByteStr>) {
+    let examples = problems.iter().take(EXAMPLES_MAX);
+    (
+        i64::try_from(problems.len()).unwrap_or(i64::MAX),
+        examples
+            .map(|problem| ByteStr::from(problem.to_string()))
+            .collect(),
+    )
 }

@@ -104,6 +104,11 @@ impl Collector for RegistrySize {
                 "Records of the registry's topic that were skipped",
                 registry.unreadable_records(),
             ),
+            (
+                "strom_schema_registry_conflicting_ids",
+                "Ids that another registry has given to different schemas",
+                registry.conflicting_ids().len(),
+            ),
         ];
         for (name, help, value) in gauges {
             let gauge = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));

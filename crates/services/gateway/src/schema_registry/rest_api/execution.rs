@@ -222,7 +222,7 @@ impl ClientRequest {
             is_late,
             may: &may,
             cluster_id: image.cluster_id(),
-            origin: &snapshot.origin(&image),
+            origin: &snapshot.origin,
         };
         decide(&snapshot.registry, &self.request, &caller)
     }

@@ -1,0 +1,103 @@
+//! What tools check before they rely on a registry's topic: its ids, and the schemas that cannot be used.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use uuid::Uuid;
+
+use crate::registry::Registry;
+use crate::subject::Subject;
+use crate::versions::ContextId;
+
+/// A version of a subject, with its id.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct VersionId {
+    /// `.` is the default context.
+    pub context: String,
+    pub id: i32,
+    /// With its context.
+    pub subject: String,
+    pub version: i32,
+    pub guid: Uuid,
+}
+
+/// An id that another registry has given to different schemas. Requests for it get an error.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdConflict {
+    pub context: String,
+    pub id: i32,
+    pub subjects: Vec<String>,
+}
+
+/// A version that is served and found by its text, but that Strom cannot parse completely.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnparsableSchema {
+    pub subject: String,
+    pub version: i32,
+    pub reason: String,
+}
+
+impl Registry {
+    /// Sorted by subject and version. Includes soft-deleted versions.
+    pub fn ids(&self) -> impl Iterator<Item = VersionId> {
+        self.versions.all().map(|version| VersionId {
+            context: version.subject.context.as_str().to_owned(),
+            id: version.id,
+            subject: version.subject.to_string(),
+            version: version.version,
+            guid: self.versions.guid(version),
+        })
+    }
+
+    pub fn conflicting_ids(&self) -> Vec<IdConflict> {
+        let describe = |id: &ContextId| {
+            let subjects: BTreeSet<_> = self.versions.of_id(id).map(|version| &version.subject).collect();
+            IdConflict {
+                context: id.0.as_str().to_owned(),
+                id: id.1,
+                subjects: subjects.into_iter().map(Subject::to_string).collect(),
+            }
+        };
+        self.versions.conflicts().map(describe).collect()
+    }
+
+    /// `None` if `is_late` returns true. Each version is parsed only once, so the next call gets further.
+    pub fn unparsable_schemas(&self, is_late: &dyn Fn() -> bool) -> Option<Vec<UnparsableSchema>> {
+        let mut unparsable = Vec::new();
+        for version in self.versions.all() {
+            if is_late() {
+                return None;
+            }
+            let problem = self.versions.parse_problem(version);
+            unparsable.extend(problem.map(|reason| UnparsableSchema {
+                subject: version.subject.to_string(),
+                version: version.version,
+                reason: reason.to_owned(),
+            }));
+        }
+        Some(unparsable)
+    }
+}
+
+impl fmt::Display for IdConflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const SUBJECTS_MAX: usize = 10;
+        let (shown, hidden) = self.subjects.split_at(self.subjects.len().min(SUBJECTS_MAX));
+        write!(
+            f,
+            "the id {} has different schemas in {}",
+            self.id,
+            shown.join(", ")
+        )?;
+        match hidden.len() {
+            0 => Ok(()),
+            more => write!(f, " and {more} more"),
+        }
+    }
+}
+
+impl fmt::Display for UnparsableSchema {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "version {} of {}: {}", self.version, self.subject, self.reason)
+    }
+}

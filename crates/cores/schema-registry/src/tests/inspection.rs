@@ -1,0 +1,50 @@
+//! The problems that tools report, and the refusal of patterns that could not be checked.
+
+use serde_json::json;
+
+use super::limits::{register, stored};
+use super::scenario::avro_record;
+use super::topic::Topic;
+
+fn texts(problems: &[impl ToString]) -> Vec<String> {
+    problems.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn ids_conflicts_and_unparsable_schemas_are_listed() {
+    let mut topic = Topic::new();
+    topic.append(stored("orders", 1, 7, &avro_record("a")));
+    topic.append(stored("audit", 1, 7, &avro_record("b")));
+    topic.append(stored(":.x:audit", 1, 7, &json!("Missing")));
+    let registry = &topic.registry;
+    let ids: Vec<_> = registry
+        .ids()
+        .map(|id| format!("{} {} {}", id.context, id.id, id.subject))
+        .collect();
+    assert_eq!(ids, [". 7 audit", ". 7 orders", ".x 7 :.x:audit"]);
+    assert_eq!(
+        texts(&registry.conflicting_ids()),
+        ["the id 7 has different schemas in audit, orders"]
+    );
+    assert_eq!(registry.unparsable_schemas(&|| true), None);
+    assert_eq!(
+        texts(&registry.unparsable_schemas(&|| false).unwrap()),
+        ["version 1 of :.x:audit: unknown type Missing"]
+    );
+}
+
+#[test]
+fn patterns_beyond_the_limit_are_refused_unless_the_subject_has_them_already() {
+    let mut topic = Topic::new();
+    let pattern = r"\w".repeat(5000);
+    let request =
+        |title: &str| json!({ "schemaType": "JSON", "schema": { "title": title, "pattern": pattern } });
+    assert_eq!(register(&mut topic, "a", &request("first")), 42201);
+    topic
+        .call("PUT", "/config/a", r#"{"validateNewSchemas":false}"#)
+        .unwrap();
+    assert_eq!(register(&mut topic, "a", &request("first")), 200);
+    topic.call("DELETE", "/config/a", "").unwrap();
+    assert_eq!(register(&mut topic, "a", &request("second")), 200);
+    assert_eq!(topic.registry.unparsable_schemas(&|| false).unwrap().len(), 2);
+}

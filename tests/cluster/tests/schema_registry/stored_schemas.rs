@@ -1,0 +1,31 @@
+//! The problems in the topic of another registry, as a gateway reports them.
+
+use strom_cluster::codes::*;
+use strom_cluster::raw::RawClient;
+use strom_cluster::requests::*;
+use strom_kafka_codec::messages::DescribeSchemaRegistryRequest;
+use strom_testkit::Member;
+
+use super::ownership::foreign_schema;
+use super::{RegistryClient, TOPIC, with_registry};
+
+#[tokio::test]
+async fn an_id_with_two_schemas_is_reported_and_not_served() {
+    let cluster = with_registry().start().await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, TOPIC, 1, &[("cleanup.policy", "compact")]).await;
+    for batch in [foreign_schema("orders", 7, "a"), foreign_schema("audit", 7, "b")] {
+        assert_eq!(produce(&mut raw, TOPIC, 0, batch).await.error_code, NONE);
+    }
+    let request = DescribeSchemaRegistryRequest { include_health: true };
+    let health = raw.call(0, &request).await;
+    assert_eq!(health.conflicting_ids, 1, "{health:?}");
+    assert_eq!(
+        health.conflicting_id_examples[0].as_str(),
+        "the id 7 has different schemas in audit, orders"
+    );
+    let metric = cluster.metric(Member::Gateway(0), "strom_schema_registry_conflicting_ids", &[]);
+    assert_eq!(metric, 1.0);
+    let client = RegistryClient::of(&cluster, 0);
+    assert_eq!(client.get("/schemas/ids/7?subject=orders").await.0, 422);
+}
