@@ -174,10 +174,7 @@ pub fn registry_records(data: &[u8]) -> usize {
         _ = registry.replay(Some(key), lines.next().filter(|value| !value.is_empty()));
     }
     let versions = registry.version_count();
-    let origin = Origin {
-        id: String::new(),
-        is_recovered: false,
-    };
+    let origin = Origin::default();
     let caller = Caller {
         may: &|_, _, _| true,
         cluster_id: "",

@@ -44,8 +44,8 @@ const TABLE: &[(&str, &[Role])] = &[
     // Records and acknowledgements of share consumers, through the gateways.
     ("ShareData/Share", &[Gateway]),
     ("ShareLeader/DescribeDeadLetters", &[Gateway]),
-    // From the leaders of a share group's topic partitions.
-    ("ShareGroupCoordinator/ReadSharePartitions", &[Broker]),
+    // From the leaders of a share group's topic partitions. Gateways read states for the mirrors of other clusters.
+    ("ShareGroupCoordinator/ReadSharePartitions", &[Broker, Gateway]),
     ("ShareGroupCoordinator/WriteSharePartitions", &[Broker]),
     ("ShareGroupCoordinator/ShareGroupHeartbeat", &[Gateway]),
     ("ShareGroupCoordinator/DescribeShareGroups", &[Gateway]),
@@ -97,6 +97,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/UnregisterBroker", &[Gateway]),
     ("Controller/AlterMoves", &[Gateway]),
     ("Controller/AlterSafeMode", &[Gateway]),
+    ("Controller/RecordSchemaIds", &[Gateway]),
     ("Controller/DeleteTopics", &[Gateway]),
     ("Controller/CreatePartitions", &[Gateway]),
     ("Controller/ElectLeaders", &[Gateway]),
@@ -110,6 +111,7 @@ const TABLE: &[(&str, &[Role])] = &[
     ("Controller/PurgeTrash", &[Gateway]),
     ("Controller/AlterMirror", &[Gateway]),
     ("BrokerMirrors/DescribeMirror", &[Gateway]),
+    ("BrokerMirrors/CheckSource", &[Gateway]),
     ("Security/CreateAcls", &[Gateway]),
     ("Security/DeleteAcls", &[Gateway]),
     ("Security/AlterUserScramCredentials", &[Gateway]),

@@ -8,6 +8,7 @@ use strom_types::{MetadataOffset, TopicIdPartition};
 
 use crate::bulk_change::{BulkChange, BulkOutcome};
 use crate::features::BULK_PARTITION_CHANGES;
+use crate::foreign_records::remember_foreign_records;
 use crate::image::ConfigResource::Topic;
 use crate::image::{ChangedKeys, Delta, DirectoryPositions, Image, ImageError, Lineage};
 
@@ -54,7 +55,8 @@ impl Image {
         record: &v1::MetadataRecord,
         touched: &mut ChangedKeys,
     ) -> Result<(), ImageError> {
-        match record.record.as_ref().ok_or(ImageError::UnknownRecord)? {
+        let record = record.record.as_ref().ok_or(ImageError::UnknownRecord)?;
+        match record {
             Record::NoOp(_) => {}
             Record::Cluster(record) => self.apply_cluster(record),
             Record::Topic(record) => touched.topics.push(self.apply_topic(record)?),
@@ -108,6 +110,7 @@ impl Image {
             Record::ClusterTime(record) => self.safeguards.cluster_time = Some(record.clone()),
             Record::ClusterSettings(record) => self.safeguards.settings = Some(Arc::new(record.clone())),
             Record::Moves(record) => self.moves = Arc::new(record.clone()),
+            Record::SchemaIds(record) => self.schema_ids.apply(record),
             Record::SafeMode(record) => self.safeguards.apply_safe_mode(record.safe_mode),
             Record::NeverBackedUp(record) => self.safeguards.witnesses.apply_never_backed_up(record)?,
             Record::ObjectStore(record) => self.safeguards.apply_object_store(record)?,
@@ -116,6 +119,7 @@ impl Image {
                 touched.partitions.extend(outcome.changed);
             }
         }
+        remember_foreign_records(self, record);
         Ok(())
     }
 

@@ -69,6 +69,7 @@ use create_partitions::create_partitions;
 use forget_removed_topics::forget_removed_topics;
 use restored_partitions::complete_restore;
 use unregister_broker::unregister_broker;
+use update_features::found_cluster;
 
 /// A change of the metadata. It contains all random ids, because the evaluation is deterministic.
 #[derive(Clone, PartialEq, Debug)]
@@ -142,6 +143,7 @@ pub enum Command {
     /// Begins safe mode if the metadata lacks an entry that the broker has seen.
     CheckPosition(BrokerId, MetadataPosition),
     VoteOnSettings(SettingVote),
+    RecordSchemaIds(v1::RecordSchemaIdsRequest),
 }
 
 impl Command {
@@ -322,9 +324,7 @@ fn dispatch(
         restore_cluster::check_complete(&builder.image, context)?;
     }
     match command {
-        Command::FoundCluster { id, feature_level } => {
-            update_features::found_cluster(builder, id, feature_level)
-        }
+        Command::FoundCluster { id, feature_level } => found_cluster(builder, id, feature_level),
         Command::UpdateFeatures { request, controllers } => {
             update_features::update_features(builder, &request, &controllers)
         }
@@ -380,6 +380,7 @@ fn dispatch(
         Command::AlterSafeMode(request) => safe_mode::alter(builder, request),
         Command::CheckPosition(broker, seen) => safe_mode::check_position(builder, broker, seen),
         Command::VoteOnSettings(vote) => setting_votes::vote(builder, context, &vote),
+        Command::RecordSchemaIds(request) => schema_registry::record_ids(builder, request),
     }
 }
 

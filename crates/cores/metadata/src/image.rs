@@ -19,6 +19,7 @@ mod restore;
 mod restore_losses;
 mod restore_point;
 mod safeguards;
+mod schema_ids;
 mod security;
 mod snapshot;
 #[cfg(test)]
@@ -46,6 +47,7 @@ pub use remote_data::RemovedTopicImage;
 pub use restore::{RestoreOrigin, RestoredCluster, TopicRestore};
 pub use restore_point::RestorePointImage;
 pub use safeguards::Safeguards;
+pub use schema_ids::{SCHEMA_IDS_LEVEL, SchemaIds};
 pub use security::UserCredentials;
 pub(crate) use security::scram_mechanism;
 pub use topic::TopicImage;
@@ -73,7 +75,7 @@ pub type DynamicConfigs = OrdMap<String, String>;
 
 /// The cluster's metadata at one raft index. Clones share their persistent maps, so a clone costs a dozen reference
 /// counts. A change copies only the affected paths.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct Image {
     /// The last applied entry of the metadata log. 0 = the empty image.
     pub index: MetadataOffset,
@@ -101,49 +103,27 @@ pub struct Image {
     mirrors: Arc<Mirrors>,
     features: OrdMap<String, i32>,
     /// The highest level of `strom.version` whose records have been written.
-    level_in_use: i32,
+    level_in_use: LevelInUse,
     next_producer_id: i64,
     restore_point: Option<RestorePointImage>,
     pub(crate) safeguards: Safeguards,
     pub(crate) moves: Arc<strom_proto::v1::MovesRecord>,
+    pub schema_ids: SchemaIds,
     partition_count: usize,
 }
 
-impl Default for Image {
+#[derive(Clone, Copy, PartialEq, Debug)]
+struct LevelInUse(i32);
+
+impl Default for LevelInUse {
     fn default() -> Self {
-        Image::empty()
+        LevelInUse(FIRST_LEVEL)
     }
 }
 
 impl Image {
     pub fn empty() -> Self {
-        Image {
-            index: MetadataOffset(0),
-            cluster_id: Arc::from(""),
-            recovered_after: MetadataOffset(0),
-            topics: OrdMap::new(),
-            topic_names: OrdMap::new(),
-            pending_deletions: OrdSet::new(),
-            removed_topics: OrdMap::new(),
-            trash: TrashImage::default(),
-            restored_cluster: None,
-            topic_restores: OrdMap::new(),
-            restore_losses: RestoreLosses::default(),
-            brokers: OrdMap::new(),
-            gateways: OrdMap::new(),
-            controllers: OrdMap::new(),
-            last_controller_generation: 0,
-            configs: OrdMap::new(),
-            security: Arc::default(),
-            mirrors: Arc::default(),
-            features: OrdMap::new(),
-            level_in_use: FIRST_LEVEL,
-            next_producer_id: 0,
-            restore_point: None,
-            safeguards: Safeguards::default(),
-            moves: Arc::default(),
-            partition_count: 0,
-        }
+        Image::default()
     }
 
     /// The cluster id. Empty until the first leader has set it.
@@ -300,6 +280,6 @@ impl Image {
 
     /// The lowest level to which `strom.version` can be lowered.
     pub fn level_in_use(&self) -> i32 {
-        self.level_in_use
+        self.level_in_use.0
     }
 }

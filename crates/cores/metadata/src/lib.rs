@@ -11,6 +11,7 @@ mod depositions;
 mod directory_placement;
 mod election;
 mod features;
+mod foreign_records;
 mod image;
 mod inherited_configs;
 mod liveness;
@@ -43,16 +44,18 @@ pub use depositions::Depositions;
 pub use election::{Candidates, ElectedLeader, ElectionKind, elect};
 pub use features::{
     BACKUP_LEVEL, BALANCER_LEVEL, COMPACTION_LEVEL, DEAD_LETTER_FAILURES_LEVEL, FIRST_LEVEL, FeatureRange,
-    HEALTH_LEVEL, LINKS_LEVEL, MIRRORS_LEVEL, PENDING_DELETIONS_LEVEL, RETENTION_LEVEL, SAFE_MODE_LEVEL,
-    SCHEMA_REGISTRY_LEVEL, SECURITY_LEVEL, SHARE_GROUPS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION,
-    SUPPORTED as SUPPORTED_FEATURES, TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL, TRASH_LEVEL,
+    HEALTH_LEVEL, LINKS_LEVEL, MIRROR_CHECKS_LEVEL, MIRRORED_GROUPS_LEVEL, MIRRORS_LEVEL,
+    PENDING_DELETIONS_LEVEL, RETENTION_LEVEL, SAFE_MODE_LEVEL, SCHEMA_REGISTRY_LEVEL, SECURITY_LEVEL,
+    SHARE_GROUPS_LEVEL, STANDBY_MIRRORS_LEVEL, STROM_VERSION, SUPPORTED as SUPPORTED_FEATURES,
+    TIERED_STORAGE_LEVEL, TRANSACTIONS_LEVEL, TRASH_LEVEL,
 };
+pub use foreign_records::has_foreign_records;
 pub use image::{
     BrokerImage, ConfigResource, ControllerId, ControllerImage, Delta, DirectAddress, DynamicConfigs,
     GatewayImage, GatewayListener, Image, ImageError, LeaderChange, Lineage, LogDirectory, MirrorImage,
     MirrorPartitionState, MirrorTopicImage, Mirrors, PartitionState, RemovedTopic, RemovedTopicImage,
-    RestoreOrigin, RestorePointImage, RestoredCluster, Safeguards, TopicImage, TopicRestore,
-    UnknownConfigResource, UserCredentials, Witnesses,
+    RestoreOrigin, RestorePointImage, RestoredCluster, SCHEMA_IDS_LEVEL, Safeguards, SchemaIds, TopicImage,
+    TopicRestore, UnknownConfigResource, UserCredentials, Witnesses,
 };
 pub use liveness::{replica_is_online, restoring_broker};
 pub use log_levels::log_directives_of;

@@ -11,17 +11,18 @@ use strom_cluster::requests::*;
 use strom_cluster::until;
 use strom_kafka_codec::messages::AlterMirrorRequest;
 use strom_records::{BatchBuilder, NewRecord};
-use strom_testkit::{Cluster, Member};
+use strom_testkit::{Cluster, Member, Wiring};
 use tempfile::TempDir;
 
 use super::{RegistryClient, TOPIC, schema, with_registry};
 
 const MARK: &str = "strom.schema.registry";
 const CREATE_MIRROR: i8 = 1;
+const DELETE_MIRROR: i8 = 2;
 const FAIL_OVER: i8 = 4;
 
 /// What another registry writes for a new subject.
-fn foreign_schema(subject: &str, id: i32, field: &str) -> Bytes {
+pub(super) fn foreign_schema(subject: &str, id: i32, field: &str) -> Bytes {
     let key = json!({ "keytype": "SCHEMA", "subject": subject, "version": 1, "magic": 1 }).to_string();
     let mut value: serde_json::Value = serde_json::from_str(&schema(field)).unwrap();
     (value["subject"], value["version"], value["id"]) = (subject.into(), 1.into(), id.into());
@@ -153,6 +154,7 @@ async fn no_ids_are_given_out_while_a_mirror_may_bring_the_topic() {
         "{body}"
     );
 
+    alter_mirror(&cluster, DELETE_MIRROR, ".*").await;
     create_topic(
         &mut raw,
         TOPIC,
@@ -160,7 +162,26 @@ async fn no_ids_are_given_out_while_a_mirror_may_bring_the_topic() {
         &[("cleanup.policy", "compact"), (MARK, "true")],
     )
     .await;
-    assert_eq!(client.register("new", "a").await, 1);
+    let id = client.register("new", "a").await;
+    assert!(id > 20_000, "mirrored records may have the id {id}");
+}
+
+#[tokio::test]
+async fn ids_are_not_used_again_after_the_topic_is_deleted() {
+    let mut cluster = with_registry().wiring(Wiring::Grpc).start().await;
+    assert_eq!(RegistryClient::of(&cluster, 0).register("old", "a").await, 1);
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    assert_eq!(
+        alter_config(&mut raw, (TOPIC_RESOURCE, TOPIC), MARK, "false").await,
+        NONE
+    );
+    assert_eq!(delete_topic(&mut raw, TOPIC).await, NONE);
+    cluster.kill(Member::Gateway(0)).await;
+    cluster.restart(Member::Gateway(0)).await;
+    cluster.wait_ready().await;
+    let client = RegistryClient::of(&cluster, 0);
+    assert_eq!(client.register("new", "b").await, 2);
+    assert_eq!(client.get("/schemas/ids/1").await.0, 404);
 }
 
 #[tokio::test]

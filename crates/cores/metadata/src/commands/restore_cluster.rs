@@ -253,7 +253,9 @@ fn restore_record(
                 None => builder.push(record.clone()),
             }
         }
-        Record::Acl(_) | Record::ClientQuota(_) | Record::DelegationToken(_) => builder.push(record.clone()),
+        Record::Acl(_) | Record::ClientQuota(_) | Record::DelegationToken(_) | Record::SchemaIds(_) => {
+            builder.push(record.clone())
+        }
         _ => Ok(()),
     }
 }

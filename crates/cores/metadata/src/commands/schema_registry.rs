@@ -1,10 +1,14 @@
-//! Protects the topic of the schema registry from changes that would lose schemas.
+//! Protects the topic of the schema registry from changes that would lose schemas, and records the ids in it.
 
 use strom_config::{ConfigError, ConfigMap, SCHEMA_REGISTRY};
+use strom_proto::convert::topic_id_partition;
+use strom_proto::v1;
+use strom_proto::v1::metadata_record::Record;
 use strom_types::ErrorCode;
 
-use super::{CommandError, refuse};
-use crate::image::{Image, TopicImage, is_true};
+use super::{CommandError, Reply, broken, refuse, require_level};
+use crate::batch_builder::MetadataBatchBuilder;
+use crate::image::{Image, MirrorPartitionState, SCHEMA_IDS_LEVEL, TopicImage, is_true};
 use crate::topic_settings::{BACKUP_DISABLE, CLEANUP_POLICY, MIN_ISR, UNCLEAN_ELECTION, is_only_compacted};
 
 /// Checks the own configs of a topic that has [`SCHEMA_REGISTRY`], and disables unclean leader election in them. No
@@ -76,4 +80,55 @@ pub(super) fn check_deletion(image: &Image, topic: &TopicImage) -> Result<(), Co
         Some(mirrored) if mirrored.partition(0).promoted_offset().is_none() => Ok(()),
         _ => check_not_owned(image, topic, "be deleted"),
     }
+}
+
+/// A copy has the mark as long as its source has it. The source's registry would then continue to accept schemas, and its
+/// topic would refuse those that are copied back.
+pub(super) fn check_promotion(image: &Image, topic: &TopicImage) -> Result<(), CommandError> {
+    let mirrors = image.mirrors();
+    let is_copy = mirrors
+        .topic(topic.id)
+        .is_some_and(|mirrored| *mirrored.partition(0) == MirrorPartitionState::Copying);
+    if !is_copy || !mirrors.forwards_writes(topic.id) || !image.is_schema_registry(topic.id) {
+        return Ok(());
+    }
+    let name = &topic.name;
+    Err(refuse(
+        ErrorCode::PolicyViolation,
+        format!(
+            "The topic {name} cannot be promoted, because the source's schema registry still writes to it. Run this in the \
+             source cluster: strom topic alter {name} --delete-config {SCHEMA_REGISTRY}. Then take the topic over with \
+             strom mirror move-registry."
+        ),
+    ))
+}
+
+/// A later leader may lack these ids, and a gateway may already have given them to other schemas. So they count only
+/// in the leader epoch in which the sender has seen them.
+pub(super) fn record_ids(
+    builder: &mut MetadataBatchBuilder,
+    request: v1::RecordSchemaIdsRequest,
+) -> Result<Reply, CommandError> {
+    require_level(&builder.image, "Recording schema ids needs", SCHEMA_IDS_LEVEL)?;
+    let key = topic_id_partition(&request.topic_id, 0).ok();
+    let state = key.and_then(|key| builder.image.partition(key));
+    if state.is_none_or(|state| state.leader_epoch.get() != request.leader_epoch) {
+        return Err(refuse(
+            ErrorCode::FencedLeaderEpoch,
+            "the topic of the schema registry has a new leader",
+        ));
+    }
+    let record = v1::SchemaIdsRecord {
+        highest_ids: request.highest_ids,
+        floor: request.floor,
+        has_foreign_records: false,
+    };
+    let mut raised = builder.image.schema_ids.clone();
+    raised.apply(&record);
+    if raised != builder.image.schema_ids {
+        builder
+            .push(Record::SchemaIds(record))
+            .map_err(|error| broken(&error))?;
+    }
+    Ok(Reply::Change(v1::ChangeReply::default()))
 }

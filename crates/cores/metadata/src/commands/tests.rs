@@ -10,6 +10,7 @@ mod mirrors;
 mod partitions;
 mod reassignments;
 mod restore;
+mod schema_ids;
 mod schema_registry;
 mod security;
 mod setting_votes;

@@ -7,7 +7,7 @@ use strom_proto::v1::feature_update::UpgradeType;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, NodeId};
 
-use super::mirrors::forget_source_clusters;
+use super::mirrors::{change_level, forget_source_clusters};
 use super::{CommandError, Reply, broken, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{
@@ -71,6 +71,7 @@ pub(super) fn update_features(
                 format!("{} cannot be set to {}: {reason}", update.name, update.level),
             )
         })?;
+        change_level(builder, update.level)?;
         if update.level < STANDBY_MIRRORS_LEVEL {
             forget_source_clusters(builder)?;
         }

@@ -86,7 +86,7 @@ impl Image {
 
     /// Records that the log has a record of this level of `strom.version`.
     pub(crate) fn raise_level_in_use(&mut self, level: i32) {
-        self.level_in_use = self.level_in_use.max(level);
+        self.level_in_use.0 = self.level_in_use.0.max(level);
     }
 
     /// Raises the level in use if there may be transactions. Older brokers ignore offsets that were committed in

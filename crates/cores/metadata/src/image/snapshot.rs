@@ -34,7 +34,7 @@ impl Image {
                 name: name.clone(),
                 level: *level,
                 level_in_use: if name == STROM_VERSION {
-                    self.level_in_use
+                    self.level_in_use()
                 } else {
                     0
                 },
@@ -84,6 +84,7 @@ impl Image {
             .chain(self.restore_records())
             .chain(self.mirror_records())
             .chain(self.moves_record())
+            .chain(self.schema_ids.to_record())
             .chain(self.trash.to_records())
             .chain(self.safeguards.to_records())
             .map(|record| v1::MetadataRecord { record: Some(record) })

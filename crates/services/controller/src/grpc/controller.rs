@@ -284,6 +284,13 @@ impl Controller for Service {
         change!(self, request, RestoreCluster => Change)
     }
 
+    async fn record_schema_ids(
+        &self,
+        request: Request<v1::RecordSchemaIdsRequest>,
+    ) -> Answer<v1::ChangeReply> {
+        change!(self, request.into_inner(), RecordSchemaIds => Change)
+    }
+
     async fn purge_trash(&self, request: Request<v1::PurgeTrashRequest>) -> Answer<v1::ChangeReply> {
         change!(self, request.into_inner(), PurgeTrash => Change)
     }

@@ -1,5 +1,6 @@
 //! The topic of the schema registry: this gateway's copy of it in memory, and the conditional appends to it.
 
+mod given_ids;
 mod reader;
 mod writer;
 
@@ -10,14 +11,12 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use strom_grpc_client::{ControllerClient, MetadataCache};
-use strom_metadata::Image;
-use strom_schema_registry::{Origin, Registry};
+use strom_schema_registry::{HighestIds, Origin, Registry};
 use strom_settings::Settings;
 use strom_tasks::Clock;
-use strom_types::{Offset, TopicId, TopicIdPartition};
+use strom_types::{LeaderEpoch, Offset, TopicId, TopicIdPartition};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{sleep, timeout};
-use uuid::Uuid;
 
 use self::reader::Reader;
 pub(crate) use self::writer::AppendError;
@@ -35,28 +34,14 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Default)]
 pub(crate) struct Snapshot {
     pub registry: Registry,
+    pub origin: Origin,
     /// `None` = the topic does not exist.
     topic: Option<TopicId>,
     next_offset: Offset,
     /// The leader epoch of the last batch.
     last_epoch: Option<i32>,
-}
-
-impl Snapshot {
-    pub(crate) fn origin(&self, image: &Image) -> Origin {
-        let topic = self.topic.unwrap_or(TopicId(Uuid::nil()));
-        let is_failed_over = image
-            .mirrors()
-            .topic(topic)
-            .is_some_and(|mirrored| mirrored.is_failed_over);
-        let is_restored = image.restored_cluster().is_some() || image.topic_restore(topic).is_some();
-        // After a revert, the last counter can be from this topic, although the source has registered more schemas.
-        let suffix = if is_failed_over { "/failover" } else { "" };
-        Origin {
-            id: format!("{}/{}{suffix}", image.cluster_id(), topic.0),
-            is_recovered: is_restored || is_failed_over,
-        }
-    }
+    /// The leader epoch in which the log was last known to begin with these records.
+    leader_epoch: Option<LeaderEpoch>,
 }
 
 /// The topic's name, and the ways to its leader and the controllers.
@@ -87,6 +72,8 @@ pub(crate) struct SchemaTopic {
     replication_factor: i32,
     /// `None` until the topic has been read to its end.
     snapshot: ArcSwapOption<Snapshot>,
+    /// Also those that the topic has lost since. The metadata may lack them after an upgrade or a recovery.
+    seen_ids: strom_locks::Mutex<HighestIds>,
     /// The number of attempts to catch up that have begun.
     attempts: AtomicU64,
     last_attempt: Arc<Mutex<Attempt>>,
@@ -123,6 +110,7 @@ impl SchemaTopic {
             },
             replication_factor: i32::try_from(replication_factor).unwrap_or(1),
             snapshot: ArcSwapOption::empty(),
+            seen_ids: strom_locks::Mutex::new(HighestIds::default()),
             attempts: AtomicU64::new(0),
             last_attempt: Arc::new(Mutex::new(Attempt {
                 number: 0,
@@ -162,7 +150,10 @@ impl SchemaTopic {
 
     async fn attempt(&self, last: &mut Attempt) -> Result<Arc<Snapshot>, String> {
         let number = self.attempts.fetch_add(1, Ordering::SeqCst) + 1;
-        last.outcome = last.reader.read_to_end(&self.client).await;
+        last.outcome = match last.reader.read_to_end(&self.client).await {
+            Ok(snapshot) => self.confirm(&snapshot).await.map(Arc::new),
+            Err(reason) => Err(reason),
+        };
         last.number = number;
         let snapshot = last.outcome.clone()?;
         self.snapshot.store(Some(snapshot.clone()));

@@ -248,6 +248,13 @@ impl Controller for FakeController {
         change!(self, request, AlterSafeMode, Change)
     }
 
+    async fn record_schema_ids(
+        &self,
+        request: Request<v1::RecordSchemaIdsRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        change!(self, request, RecordSchemaIds, Change)
+    }
+
     async fn purge_trash(
         &self,
         request: Request<v1::PurgeTrashRequest>,

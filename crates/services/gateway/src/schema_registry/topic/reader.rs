@@ -9,11 +9,12 @@ use strom_metadata::{ConfigResource, Image, TopicImage};
 use strom_proto::convert::{error_code, partition_key, topic_id_bytes};
 use strom_proto::v1;
 use strom_records::{BatchIter, MAX_DECOMPRESSED_BYTES};
-use strom_types::{ErrorCode, Mono, Offset, TopicId};
+use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, TopicId};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
+use super::given_ids::leader_epoch;
 use super::{CALL_TIMEOUT, Snapshot, TopicClient};
 
 const FETCH_BYTES: u32 = 4 << 20;
@@ -29,14 +30,11 @@ pub(super) struct Reader {
     progress: Arc<Snapshot>,
     /// All tombstones that are still to be read were written after this time, or have no effect.
     read_at: Mono,
-    /// The leader epoch in which the log was last known to begin with the records that were read.
-    verified_epoch: Option<i32>,
 }
 
 struct LogBounds {
     start: Offset,
     end: Offset,
-    leader_epoch: i32,
 }
 
 impl Reader {
@@ -49,11 +47,8 @@ impl Reader {
         };
         check_readable(topic)?;
         let now = client.clock.mono();
-        let LogBounds {
-            start,
-            mut end,
-            leader_epoch,
-        } = client.bounds(topic.id).await?;
+        let leader_epoch = leader_epoch(&image, topic.id);
+        let LogBounds { start, mut end } = client.bounds(topic.id, leader_epoch).await?;
         let next = self.progress.next_offset;
         let may_lack_tombstones =
             next < end && now.since(self.read_at) > client.tombstone_lifetime(&image, topic.id);
@@ -61,7 +56,7 @@ impl Reader {
             self.restart(topic.id, start);
             self.read_at = now;
         }
-        while self.progress.next_offset < end || self.verified_epoch != Some(leader_epoch) {
+        while self.progress.next_offset < end || self.progress.leader_epoch != leader_epoch {
             let (reply, records) = client.fetch(topic.id, &self.progress, end).await?;
             if reply
                 .diverging_epoch
@@ -82,7 +77,7 @@ impl Reader {
             if next.next_offset == self.progress.next_offset && next.next_offset < end {
                 return Err(format!("the leader of {} has returned no records", client.name));
             }
-            (self.progress, self.verified_epoch) = (Arc::new(next), Some(leader_epoch));
+            self.progress = Arc::new(Snapshot { leader_epoch, ..next });
         }
         self.read_at = now;
         Ok(self.progress.clone())
@@ -152,11 +147,12 @@ impl TopicClient {
     }
 
     /// Unlike a fetch, this fails while a new leader's high watermark may be behind that of the former one.
-    async fn bounds(&self, topic: TopicId) -> Result<LogBounds, String> {
+    /// It also fails in another `epoch`, since the metadata of this gateway may then lack ids that the log has lost.
+    async fn bounds(&self, topic: TopicId, epoch: Option<LeaderEpoch>) -> Result<LogBounds, String> {
         let (key, leader) = self.leader(topic)?;
         let query = |timestamp| v1::ListOffsetsPartition {
             key: Some(partition_key(key)),
-            current_leader_epoch: -1,
+            current_leader_epoch: epoch.map_or(-1, LeaderEpoch::get),
             timestamp,
             read_from: None,
         };
@@ -175,7 +171,6 @@ impl TopicClient {
         Ok(LogBounds {
             start: start.offset,
             end: end.offset,
-            leader_epoch: end.leader_epoch,
         })
     }
 

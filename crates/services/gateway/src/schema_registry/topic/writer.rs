@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use strom_config::SCHEMA_REGISTRY;
 use strom_grpc_client::{CallError, RetrySafety};
-use strom_metadata::SCHEMA_REGISTRY_LEVEL;
+use strom_metadata::{Image, SCHEMA_REGISTRY_LEVEL};
 use strom_proto::convert::{error_code, topic_id_bytes};
 use strom_proto::splice::Payload;
 use strom_proto::v1;
 use strom_records::{BatchBuilder, BuildError, NewRecord};
-use strom_schema_registry::Record;
+use strom_schema_registry::{HighestIds, Record};
 use strom_tasks::random_id;
 use strom_types::{ErrorCode, MetadataOffset, TopicId};
 use tokio::time::timeout;
@@ -55,7 +55,12 @@ impl SchemaTopic {
         };
         let reason = |code| format!("the leader of {} has answered {code}", client.name);
         match client.produce(topic, snapshot, batch).await? {
-            ErrorCode::None => Ok(()),
+            ErrorCode::None => {
+                let new = HighestIds::after(records).and_then(|ids| ids.above(&snapshot.origin.given));
+                let Some(new) = new else { return Ok(()) };
+                let recorded = self.record_ids(snapshot, &new).await;
+                recorded.map_err(AppendError::Indeterminate)
+            }
             ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => Err(too_large()),
             ErrorCode::OffsetOutOfRange => Err(AppendError::Retry("other changes came first".to_owned())),
             code @ (ErrorCode::PolicyViolation | ErrorCode::NotEnoughReplicas | ErrorCode::Overloaded) => {
@@ -90,16 +95,14 @@ impl SchemaTopic {
                      {SCHEMA_REGISTRY}=true on the topic"
                 )
             }
-            // A new topic would begin with the ids of the source's schemas.
-            None if let Some(mirror) = image.mirrors().selecting(name) => {
+            None if let Some(awaited) = awaited_copy(&image, name) => {
                 let configs = self
                     .configs()
                     .map(|(key, value)| format!("-c {key}={value}"))
                     .join(" ");
                 format!(
-                    "the mirror {} may copy the topic {name}. If its source has none, run `strom topic create {name} -p 1 \
-                     -r {} {configs}`",
-                    mirror.name, self.replication_factor
+                    "{awaited}, run `strom topic create {name} -p 1 -r {} {configs}`",
+                    self.replication_factor
                 )
             }
             _ => return Ok(()),
@@ -136,6 +139,10 @@ impl SchemaTopic {
         {
             None => info!(topic = name, "created the topic of the schema registry"),
             Some(error) if error_code(error.code) == ErrorCode::TopicAlreadyExists => {}
+            // A mirror asks its source whether it has the topic.
+            Some(error) if error_code(error.code) == ErrorCode::LeaderNotAvailable => {
+                return Err(AppendError::Retry(error.message));
+            }
             Some(error) => {
                 return Err(AppendError::Refused(format!(
                     "Cannot create the topic {name}: {}",
@@ -145,6 +152,22 @@ impl SchemaTopic {
         }
         Ok(())
     }
+}
+
+/// Why no empty topic may take the name, up to the condition under which an operator should create one.
+fn awaited_copy(image: &Image, name: &str) -> Option<String> {
+    if let Some(mirror) = image.mirrors().selecting(name) {
+        let mirror = &mirror.name;
+        return Some(format!(
+            "the mirror {mirror} may copy the topic {name}. If its source has none"
+        ));
+    }
+    let is_in_backup = image.removed_topics().any(|topic| *topic.name == *name);
+    is_in_backup.then(|| {
+        format!(
+            "the topic {name} was deleted. Restore it with `strom topic restore {name}`. To begin without schemas instead"
+        )
+    })
 }
 
 fn batch_of(records: &[Record], timestamp: i64) -> Result<Bytes, BuildError> {
@@ -248,5 +271,26 @@ impl TopicClient {
             .wait_for(MetadataOffset(reply.metadata_offset), CALL_TIMEOUT)
             .await;
         Ok(reply.results.pop().and_then(|result| result.error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_proto::v1::metadata_record;
+
+    use super::*;
+
+    #[test]
+    fn no_empty_topic_takes_the_name_of_one_that_the_backup_can_restore() {
+        let record = Some(metadata_record::Record::RemovedTopic(v1::RemovedTopicRecord {
+            topic_id: topic_id_bytes(TopicId(random_id())),
+            name: "_schemas".to_owned(),
+            partitions: 1,
+            ..Default::default()
+        }));
+        let image = Image::from_records(MetadataOffset(1), [v1::MetadataRecord { record }]).unwrap();
+        let reason = awaited_copy(&image, "_schemas").unwrap();
+        assert!(reason.contains("strom topic restore _schemas"), "{reason}");
+        assert_eq!(awaited_copy(&image, "other"), None);
     }
 }
