@@ -208,7 +208,7 @@ class Migration:
         """Repeats `promote` for as long as it refuses because of the producers that wrote to the source."""
 
         def is_promoted():
-            done = self.attempt("mirror", "promote", MIRROR, *choice, "--yes", "--wait", "2m")
+            done = self.attempt("mirror", "promote", MIRROR, *choice, "--yes", "--wait", "2m", "--source-config", self.connection)
             if done.returncode:
                 expect(DIRECT_WRITES in done.stderr, f"promote failed: {done.stderr}")
                 time.sleep(1)

@@ -221,7 +221,8 @@ def a_produce_quota(run):
     for second in range(seconds):
         producer.write([value.ljust(byte_rate * factor // 10) for value in numbered(second, 10)])
         time.sleep(1)
-    run.switch("promote", [ORDERS])
+    # The promotion must begin while requests wait, and not after a minute of observation.
+    run.switch("promote", [ORDERS], "--force")
     producer.finish()
     # Kafka throttles a connection at most until the quota covers all bytes.
     throttled = began + seconds * factor + 10 - time.monotonic()

@@ -39,6 +39,7 @@ def permissions(version):
     return {
         (ResourceType.TOPIC, "*"): [op.READ, op.WRITE, op.DELETE, op.DESCRIBE, op.DESCRIBE_CONFIGS],
         (ResourceType.GROUP, "*"): [op.READ, op.DESCRIBE, op.DESCRIBE_CONFIGS],
+        (ResourceType.TRANSACTIONAL_ID, "*"): [op.DESCRIBE],
         # This client calls the cluster BROKER. The permission is for WriteTxnMarkers.
         (ResourceType.BROKER, "kafka-cluster"): [op.CLUSTER_ACTION if version.startswith("2.") else op.ALTER],
     }

@@ -279,9 +279,15 @@ class Switch(Migration):
 
     def switch_and_kill(self, verb, victim):
         command = self.command("mirror", verb, MIRROR, "--topics", ",".join(LOADED), "--yes", "--wait", "2m")
+        if verb == "promote":
+            # Otherwise, the kill would come while the command still waits for a new leader to observe the source.
+            dry_run = ("mirror", verb, MIRROR, "--topics", ",".join(LOADED), "--dry-run")
+            wait_for("a minute without direct writes", lambda: self.attempt(*dry_run).returncode == 0, SECONDS)
         with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
             # The command lists the topics just before it changes them.
-            output = process.stdout.readline()
+            output = ""
+            while "TOPIC" not in output and (line := process.stdout.readline()):
+                output += line
             time.sleep(random.uniform(0, 0.1))
             self.restart(victim)
             output += process.communicate(timeout=COMMAND_SECONDS)[0]

@@ -63,6 +63,19 @@ pub fn written_directly(topics: &[MirrorTopic]) -> Vec<String> {
     written.map(|topic| topic.topic.to_string()).collect()
 }
 
+/// The copied topics in which a leader may have missed such a write, because it has not observed the source for the
+/// whole minute.
+pub fn not_observed(topics: &[MirrorTopic]) -> Vec<String> {
+    let is_unknown = |one: &MirrorPartition| {
+        matches!(state_of(one), CopyState::Copying | CopyState::Promoting)
+            && one.observed_ms < WRITTEN_WITHIN_MS
+    };
+    let unknown = topics
+        .iter()
+        .filter(|topic| topic.partitions.iter().any(is_unknown));
+    unknown.map(|topic| topic.topic.to_string()).collect()
+}
+
 impl TopicStatus {
     pub fn of(topic: &MirrorTopic) -> Self {
         Self::with_lag_of(topic, is_copied)

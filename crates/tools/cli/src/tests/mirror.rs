@@ -47,6 +47,7 @@ fn partition(partition_index: i32, state: i8, end_offset: i64, written_ms: i64) 
         end_offset,
         lag_ms: if end_offset == 300 { 200 } else { 95_000 },
         written_ms,
+        observed_ms: if written_ms < 0 { 90_000 } else { written_ms },
         ..Default::default()
     }
 }
@@ -158,10 +159,11 @@ async fn a_promotion_waits_for_the_producers_and_for_all_partitions() {
     let (descriptions, changes) = (Arc::new(AtomicUsize::new(0)), Arc::new(Mutex::new(Vec::new())));
     let (count, log) = (Arc::clone(&descriptions), Arc::clone(&changes));
     let broker = FakeBroker::start(move |call| match call.key {
-        ApiKey::ApiVersions => call.reply(&versions()),
+        ApiKey::ApiVersions => call.reply(&versions_up_to(10)),
+        ApiKey::DescribeSchemaRegistry => call.reply(&DescribeSchemaRegistryResponse::default()),
         ApiKey::DescribeMirrors => match count.fetch_add(1, Ordering::Relaxed) {
             0 => described(call, mirror(COPYING, 30_000)),
-            1 | 2 => described(call, mirror(COPYING, 90_000)),
+            1..=3 => described(call, mirror(COPYING, 90_000)),
             _ => described(call, mirror(PROMOTED, 90_000)),
         },
         ApiKey::AlterMirror => {
@@ -174,7 +176,7 @@ async fn a_promotion_waits_for_the_producers_and_for_all_partitions() {
         _ => golden::answer(call),
     })
     .await;
-    let line = "mirror promote old --topics ord.* --yes";
+    let line = "mirror promote old --topics ord.* --yes --source-config /nowhere/old.properties";
     let early = strom(&broker.address, line, "").await;
     assert_eq!(early.code, ExitCode::Failed);
     assert!(early.err.contains("in the last minute: orders"), "{}", early.err);
@@ -253,6 +255,7 @@ async fn broker_with(value: &'static str, epoch: i32) -> FakeBroker {
         ApiKey::ListGroups => call.reply(&ListGroupsResponse::default()),
         ApiKey::ListTransactions => call.reply(&ListTransactionsResponse::default()),
         ApiKey::DescribeProducers => call.reply(&DescribeProducersResponse::default()),
+        ApiKey::DescribeTransactions => call.reply(&DescribeTransactionsResponse::default()),
         ApiKey::DescribeAcls => call.reply(&DescribeAclsResponse::default()),
         ApiKey::Fetch => {
             let request: FetchRequest = call.read();

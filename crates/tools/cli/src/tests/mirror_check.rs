@@ -1,14 +1,15 @@
 //! `strom mirror check` decides whether the source cluster can be switched off.
 
+use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::describe_producers_response::ProducerState;
 
-use super::mirror_clusters::{MirrorCluster, OF_DEFAULT, run};
+use super::mirror_clusters::{COPYING, MirrorCluster, OF_DEFAULT, OF_TOPIC, run};
 use crate::ExitCode;
 
 /// Changes the source and this cluster.
 type Fault = fn(&mut MirrorCluster, &mut MirrorCluster);
 
-const FAULTS: [(&str, &str, Fault); 15] = [
+const FAULTS: [(&str, &str, Fault); 19] = [
     ("topics_not_copied", "clicks", |source, _| {
         source.topics.push(("clicks", 1));
     }),
@@ -48,6 +49,39 @@ const FAULTS: [(&str, &str, Fault); 15] = [
         "orders (retention.ms is 5 instead of 1000)",
         |_, here| {
             here.configs = vec![("retention.ms", "5", OF_DEFAULT)];
+        },
+    ),
+    (
+        "configs_differ",
+        "orders (confluent.value.schema.validation is false instead of true)",
+        |source, here| {
+            source
+                .configs
+                .push(("confluent.value.schema.validation", "true", OF_TOPIC));
+            here.configs
+                .push(("confluent.value.schema.validation", "false", OF_DEFAULT));
+        },
+    ),
+    (
+        "less_durable",
+        "orders (min.insync.replicas is 1 instead of 2)",
+        |source, here| {
+            source.configs.push(("min.insync.replicas", "2", OF_TOPIC));
+            here.configs.push(("min.insync.replicas", "1", OF_DEFAULT));
+        },
+    ),
+    (
+        "not_checked",
+        "topics that the user may not describe",
+        |source, _| {
+            source.hides = Some(ApiKey::Metadata);
+        },
+    ),
+    (
+        "not_checked",
+        "transactional ids that the user may not describe",
+        |source, _| {
+            source.hides = Some(ApiKey::DescribeTransactions);
         },
     ),
     ("acls_missing", "User:alice", |source, _| source.has_acls = true),
@@ -107,6 +141,31 @@ async fn a_check_of_some_topics_has_no_verdict_for_the_whole_source() {
         "{}",
         ran.out
     );
+}
+
+#[tokio::test]
+async fn a_key_that_only_the_source_has_deleted_is_a_difference() {
+    let compacted = |id, records| {
+        let mut cluster = MirrorCluster::new(id);
+        cluster.configs = vec![("cleanup.policy", "compact", OF_TOPIC)];
+        (cluster.records, cluster.copy.state) = (records, COPYING);
+        cluster
+    };
+    let (open, closed, last) = ((0, "a", Some("open")), (1, "a", None), (2, "b", Some("open")));
+    for (copied, code) in [
+        (vec![open, closed, last], ExitCode::Ok),
+        (vec![open, last], ExitCode::Failed),
+    ] {
+        let ran = run(
+            "check old",
+            compacted("old", vec![last]),
+            compacted("new", copied),
+        )
+        .await;
+        assert_eq!(ran.code, code, "{}{}", ran.out, ran.err);
+        let text = "orders-0 differs in the last value of 1 key, first at offset 0";
+        assert_eq!(ran.out.contains(text), code == ExitCode::Failed, "{}", ran.out);
+    }
 }
 
 #[tokio::test]

@@ -1,4 +1,6 @@
-//! The two scripted clusters of a mirror, for `strom mirror plan` and `strom mirror check`.
+//! The two scripted clusters of a mirror, for the commands that connect to both.
+
+use std::sync::{Arc, Mutex};
 
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::api_versions_response::{FinalizedFeatureKey, SupportedFeatureKey};
@@ -11,6 +13,7 @@ use strom_kafka_codec::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
     DescribeShareGroupOffsetsResponseTopic,
 };
+use strom_kafka_codec::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use strom_kafka_codec::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
@@ -18,6 +21,7 @@ use strom_kafka_codec::messages::offset_fetch_response::{
     OffsetFetchResponsePartition, OffsetFetchResponseTopic,
 };
 use strom_kafka_codec::messages::*;
+use strom_records::{BatchBuilder, NewRecord};
 
 use super::fake_broker::{Answer, Call, FakeBroker, api_versions};
 use super::{CommandResult, security, strom};
@@ -28,9 +32,17 @@ pub(super) const OF_BROKER: i8 = 4;
 pub(super) const OF_DEFAULT: i8 = 5;
 pub(super) const OF_GROUP: i8 = 8;
 
-const PROMOTED: i8 = 3;
+pub(super) const COPYING: i8 = 0;
+pub(super) const PROMOTING: i8 = 1;
+pub(super) const PROMOTED: i8 = 3;
+const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
+const TRANSACTIONAL_ID_NOT_FOUND: i16 = 105;
 const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
 const SECURITY_DISABLED: i16 = 54;
+
+/// An offset, a key and a value.
+pub(super) type StoredRecord = (i64, &'static str, Option<&'static str>);
 
 #[derive(Clone)]
 pub(super) struct MirrorCluster {
@@ -53,8 +65,22 @@ pub(super) struct MirrorCluster {
     pub(super) lacking_apis: Vec<ApiKey>,
     /// The finalized level of the features for groups.
     pub(super) group_level: i16,
-    /// The copy of `orders-0`.
+    /// The copy of the first partition of each mirrored topic.
     pub(super) copy: MirrorPartition,
+    pub(super) mirrored: Vec<&'static str>,
+    pub(super) forwards_writes: bool,
+    /// Changes the copy at each description, also in the first one.
+    pub(super) progress: fn(&mut MirrorPartition),
+    /// Whether a promotion remains incomplete.
+    pub(super) is_slow: bool,
+    /// The supported and the finalized level of `strom.version`. From 9 on, it serves a registry.
+    pub(super) levels: (i16, i16),
+    /// Those of every partition.
+    pub(super) records: Vec<StoredRecord>,
+    /// Refuses to describe unknown topics, or transactional ids.
+    pub(super) hides: Option<ApiKey>,
+    /// The changes that were requested. Clones share them.
+    pub(super) changes: Arc<Mutex<Vec<String>>>,
 }
 
 impl MirrorCluster {
@@ -82,6 +108,76 @@ impl MirrorCluster {
                 state: PROMOTED,
                 ..Default::default()
             },
+            mirrored: vec!["orders"],
+            forwards_writes: false,
+            progress: |_| {},
+            is_slow: false,
+            levels: (8, 8),
+            records: Vec::new(),
+            hides: None,
+            changes: Arc::default(),
+        }
+    }
+
+    /// The same with the topic of a registry instead, which has these records.
+    pub(super) fn with_registry(id: &'static str, records: &[StoredRecord]) -> Self {
+        MirrorCluster {
+            topics: vec![("_schemas", 1)],
+            mirrored: vec!["_schemas"],
+            groups: Vec::new(),
+            records: records.to_vec(),
+            levels: (10, 10),
+            ..MirrorCluster::new(id)
+        }
+    }
+
+    /// Runs `strom mirror LINE` in this cluster, and also returns the changes that it has requested.
+    pub(super) async fn changed_by(self, line: &str, source: MirrorCluster) -> (CommandResult, Vec<String>) {
+        let changes = Arc::clone(&self.changes);
+        let ran = run(line, source, self).await;
+        let changes = std::mem::take(&mut *changes.lock().unwrap());
+        (ran, changes)
+    }
+
+    /// Handles the requests that change the cluster.
+    pub(super) fn serve(&mut self, call: &Call) -> Answer {
+        match call.key {
+            ApiKey::AlterMirror => {
+                let request: AlterMirrorRequest = call.read();
+                if !request.validate_only {
+                    let topics: Vec<String> = request.topics.iter().map(ToString::to_string).collect();
+                    let change = format!("action {} {}", request.action, topics.join(","));
+                    self.changes.lock().unwrap().push(change);
+                    self.copy.state = match request.action {
+                        3 | 10 if self.is_slow => PROMOTING,
+                        3 | 4 | 10 => PROMOTED,
+                        _ => COPYING,
+                    };
+                }
+                call.reply(&AlterMirrorResponse::default())
+            }
+            ApiKey::IncrementalAlterConfigs => {
+                let request: IncrementalAlterConfigsRequest = call.read();
+                for config in request.resources[0]
+                    .configs
+                    .iter()
+                    .filter(|_| !request.validate_only)
+                {
+                    let change = format!("{}={}", config.name, config.value.as_deref().unwrap_or_default());
+                    self.changes.lock().unwrap().push(change);
+                }
+                call.reply(&IncrementalAlterConfigsResponse {
+                    responses: vec![
+                        incremental_alter_configs_response::AlterConfigsResourceResponse::default(),
+                    ],
+                    ..Default::default()
+                })
+            }
+            ApiKey::DescribeMirrors => {
+                (self.progress)(&mut self.copy);
+                call.reply(&self.mirrors())
+            }
+            _ => self.answer(call),
         }
     }
 
@@ -92,11 +188,23 @@ impl MirrorCluster {
         };
         match call.key {
             ApiKey::ApiVersions => call.reply(&self.versions()),
-            ApiKey::Metadata => call.reply(&MetadataResponse {
-                cluster_id: self.id.map(Into::into),
-                ..call.metadata(&self.topics)
+            ApiKey::Metadata => call.reply(&self.metadata(call)),
+            ApiKey::Fetch => call.reply(&self.fetched(&call.read())),
+            ApiKey::DescribeSchemaRegistry => call.reply(&DescribeSchemaRegistryResponse {
+                security_protocol: Some("PLAINTEXT".into()),
+                topic: "_schemas".into(),
+                ..Default::default()
             }),
-            ApiKey::DescribeMirrors => call.reply(&self.mirrors()),
+            ApiKey::DescribeTransactions => call.reply(&DescribeTransactionsResponse {
+                transaction_states: vec![describe_transactions_response::TransactionState {
+                    error_code: match self.hides == Some(call.key) {
+                        true => TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+                        false => TRANSACTIONAL_ID_NOT_FOUND,
+                    },
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }),
             ApiKey::DescribeConfigs => call.reply(&self.described_configs(&call.read())),
             ApiKey::ListOffsets => call.reply(&self.ends(&call.read())),
             ApiKey::ListGroups => call.reply(&self.listed_groups()),
@@ -126,6 +234,45 @@ impl MirrorCluster {
         }
     }
 
+    fn metadata(&self, call: &Call) -> MetadataResponse {
+        let mut metadata = call.metadata(&self.topics);
+        metadata.cluster_id = self.id.map(Into::into);
+        for topic in &mut metadata.topics {
+            if topic.error_code != 0 && self.hides == Some(call.key) {
+                topic.error_code = TOPIC_AUTHORIZATION_FAILED;
+            }
+        }
+        metadata
+    }
+
+    /// Returns one record at a time.
+    fn fetched(&self, request: &FetchRequest) -> FetchResponse {
+        let topic = &request.topics[0];
+        let from = topic.partitions[0].fetch_offset;
+        let next = self.records.iter().find(|(offset, ..)| *offset >= from);
+        let records = next.map(|&(offset, key, value)| {
+            let mut batch = BatchBuilder::new().base_offset(offset);
+            let record = NewRecord {
+                key: Some(key.as_bytes()),
+                value: value.map(str::as_bytes),
+                ..Default::default()
+            };
+            batch.push(&record).unwrap();
+            batch.build().unwrap()
+        });
+        FetchResponse {
+            responses: vec![FetchableTopicResponse {
+                topic: topic.topic.clone(),
+                partitions: vec![PartitionData {
+                    records,
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }],
+            ..Default::default()
+        }
+    }
+
     fn versions(&self) -> ApiVersionsResponse {
         let mut versions = api_versions();
         let is_lacking = |key: i16| self.lacking_apis.iter().any(|lacking| lacking.as_i16() == key);
@@ -139,12 +286,16 @@ impl MirrorCluster {
         let supported = names.map(|name| SupportedFeatureKey {
             name: name.into(),
             min_version: 1,
-            max_version: 8,
+            max_version: self.levels.0,
         });
+        let level = |name: &str| match name {
+            "strom.version" => self.levels.1,
+            _ => self.group_level,
+        };
         let finalized = names.map(|name| FinalizedFeatureKey {
             name: name.into(),
-            min_version_level: self.group_level,
-            max_version_level: self.group_level,
+            min_version_level: level(name),
+            max_version_level: level(name),
         });
         ApiVersionsResponse {
             supported_features: supported.into(),
@@ -154,11 +305,13 @@ impl MirrorCluster {
     }
 
     fn mirrors(&self) -> DescribeMirrorsResponse {
+        let topics = self.mirrored.iter().map(|&name| MirrorTopic {
+            topic: name.into(),
+            partitions: vec![self.copy.clone()],
+        });
         let mirror = DescribedMirror {
-            mirror_topics: vec![MirrorTopic {
-                topic: "orders".into(),
-                partitions: vec![self.copy.clone()],
-            }],
+            forward_writes: self.forwards_writes,
+            mirror_topics: topics.collect(),
             ..Default::default()
         };
         DescribeMirrorsResponse {
@@ -197,10 +350,15 @@ impl MirrorCluster {
     }
 
     fn ends(&self, request: &ListOffsetsRequest) -> ListOffsetsResponse {
-        let offset = if request.replica_id == -2 {
-            self.log_end
-        } else {
-            self.high_watermark
+        let is_start = request
+            .topics
+            .iter()
+            .any(|topic| topic.partitions.iter().any(|one| one.timestamp == -2));
+        let offset = match self.records.last() {
+            Some(_) if is_start => 0,
+            Some((last, ..)) => last + 1,
+            None if request.replica_id == -2 => self.log_end,
+            None => self.high_watermark,
         };
         let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
             name: topic.name.clone(),
@@ -291,9 +449,9 @@ impl MirrorCluster {
 }
 
 /// Runs `strom mirror LINE` with both clusters.
-pub(super) async fn run(line: &str, source: MirrorCluster, here: MirrorCluster) -> CommandResult {
+pub(super) async fn run(line: &str, source: MirrorCluster, mut here: MirrorCluster) -> CommandResult {
     let source = FakeBroker::start(move |call| source.answer(call)).await;
-    let here = FakeBroker::start(move |call| here.answer(call)).await;
+    let here = FakeBroker::start(move |call| here.serve(call)).await;
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), format!("bootstrap.servers={}", source.address)).unwrap();
     let line = format!("mirror {line} --source-config {}", file.path().display());

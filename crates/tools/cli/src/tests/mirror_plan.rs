@@ -158,6 +158,20 @@ async fn a_group_that_runs_here_already_is_named() {
 }
 
 #[tokio::test]
+async fn lists_that_may_be_incomplete_are_named() {
+    for (key, text) in [
+        (ApiKey::Metadata, "describe all topics"),
+        (ApiKey::DescribeTransactions, "describe all transactional ids"),
+    ] {
+        let source = MirrorCluster {
+            hides: Some(key),
+            ..MirrorCluster::new("old")
+        };
+        assert_named(source, empty(), &[text]).await;
+    }
+}
+
+#[tokio::test]
 async fn lower_limits_for_groups_are_named() {
     let mut source = MirrorCluster::new("old");
     source.configs.extend([
@@ -180,7 +194,7 @@ async fn the_steps_to_move_a_schema_registry_are_named() {
     assert_named(
         source,
         empty(),
-        &["1. mirror _schemas", "strom.schema.registry=true"],
+        &["1. mirror _schemas", "strom mirror move-registry old"],
     )
     .await;
 }

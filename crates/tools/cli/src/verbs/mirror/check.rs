@@ -5,13 +5,16 @@ mod groups;
 mod obstacles;
 mod producers;
 mod records;
+mod registry;
 mod settings;
 mod topics;
 
 use clap::Args;
 use serde::Serialize;
+use strom_http_clients::registry::SchemaRegistry;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 use strom_operations::partition_names::named;
+use strom_security::acl::ResourceType;
 use strom_types::quantity;
 
 use self::obstacles::{CheckScope, Obstacle, ObstacleKind, Obstacles};
@@ -29,8 +32,8 @@ const UNSEEN_CONSUMERS: &str =
 /// Compare both clusters, and show whether the source cluster can be switched off
 ///
 /// This machine reads from both clusters. It compares samples of the records, committed offsets, topic configs and
-/// ACLs, and looks for groups and producers that still use the source. For compacted topics, only records at offsets
-/// that both have are compared. Without --require-ready, the exit code depends only on the records.
+/// ACLs, and looks for groups and producers that still use the source. It reads compacted topics completely, and
+/// compares the last committed value of each key. Without --require-ready, the exit code depends only on the records.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CheckArgs {
     /// Name of the mirror
@@ -38,12 +41,15 @@ pub(crate) struct CheckArgs {
     mirror: String,
     #[command(flatten)]
     topics: TopicFilter,
-    /// Compare all records
+    /// Compare all records, and all keys of large compacted partitions
     #[arg(long)]
     full: bool,
     /// Exit with 3 if the source cluster is still needed
     #[arg(long)]
     require_ready: bool,
+    /// URL of the source cluster's schema registry [default: schema.registry.url in the properties of the source]
+    #[arg(long, value_name = "URL")]
+    source_registry: Option<String>,
     #[command(flatten)]
     source: SourceArgs,
 }
@@ -120,6 +126,8 @@ pub(super) async fn run(
 ) -> Result<(), Error> {
     let (here, source) = (connect.client(), args.source.cluster(&args.mirror, connect)?);
     let filter = args.topics.filter()?;
+    let old_registry = SchemaRegistry::of(args.source_registry.as_deref(), &source.properties);
+    let old_registry = old_registry.map_err(Error::Usage)?;
     let names = [args.mirror.clone()];
     let mut mirror = here
         .describe_mirrors(Some(&names))
@@ -130,7 +138,16 @@ pub(super) async fn run(
     let (topics, problems) =
         compare_topics(&mirror.mirror_topics, args.full, &source.client, &here, output).await?;
     let mut obstacles = Obstacles::default();
-    let examined = Box::pin(examine(&mirror, &filter, &source, &here, &mut obstacles)).await;
+    let old_registry = old_registry.as_ref();
+    let examined = Box::pin(examine(
+        &mirror,
+        &filter,
+        &source,
+        old_registry,
+        &here,
+        &mut obstacles,
+    ))
+    .await;
     let unchecked = obstacles.checked("topics", examined).unwrap_or_default();
     let obstacles = obstacles.into_list();
     let is_ready = problems.is_empty() && obstacles.is_empty();
@@ -153,7 +170,10 @@ pub(super) async fn run(
                 "{} differ, or could not be compared",
                 quantity(count, "partition")
             ),
-            "delete such a topic here, and the mirror copies it again",
+            format!(
+                "keep the source cluster; strom mirror recopy {} copies failed topics again",
+                args.mirror
+            ),
         )),
     }
 }
@@ -163,12 +183,23 @@ async fn examine(
     mirror: &DescribedMirror,
     filter: &NameFilter,
     source: &SourceCluster,
+    old_registry: Option<&SchemaRegistry>,
     here: &Client,
     obstacles: &mut Obstacles,
 ) -> Result<CheckLimits, KafkaError> {
     if is_same_cluster(&source.client, here).await? {
         let name = "the source, because its address leads to this same cluster";
         obstacles.add(ObstacleKind::NotChecked, name.to_owned());
+    }
+    for (kind, what) in [
+        (ResourceType::Topic, "topics"),
+        (ResourceType::Group, "groups"),
+        (ResourceType::TransactionalId, "transactional ids"),
+    ] {
+        if obstacles.checked(what, source.hides(kind).await) == Some(true) {
+            let hidden = format!("{what} that the user may not describe at the source");
+            obstacles.add(ObstacleKind::NotChecked, hidden);
+        }
     }
     let mut views = source.client.all_topics().await?;
     let internal_topics = foreign_internal_topics(&views);
@@ -178,6 +209,7 @@ async fn examine(
     let scope = CheckScope {
         source,
         here,
+        old_registry,
         mirror,
         views: &views,
         is_complete: views.len() == count,
@@ -191,6 +223,10 @@ async fn examine(
     let simple_groups = obstacles.checked("groups", outcome).unwrap_or_default();
     let outcome = settings::check_configs(&scope, obstacles).await;
     obstacles.checked("topic configs", outcome);
+    let outcome = settings::check_durability(&scope, obstacles).await;
+    obstacles.checked("replicas", outcome);
+    let outcome = registry::check(&scope, obstacles).await;
+    obstacles.checked("the schema registry", outcome);
     let outcome = settings::check_acls(&scope, obstacles).await;
     obstacles.checked("ACLs", outcome);
     Ok(CheckLimits {

@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorGroup};
 use strom_operations::mirror_status::{
-    TopicStatus, is_copied, lag_of, state_name, state_of, topics, written_directly,
+    TopicStatus, is_copied, lag_of, not_observed, state_name, state_of, topics, written_directly,
 };
 use strom_operations::partition_names::named;
 use strom_types::quantity;
@@ -40,6 +40,8 @@ struct Mirror {
     topics: Vec<TopicStatus>,
     /// Topics to which producers wrote at the source in the last minute.
     written_directly: Vec<String>,
+    /// Topics for which that is not known yet.
+    not_observed: Vec<String>,
     groups: Groups,
     problems: Vec<Problem>,
     /// Null without --partitions.
@@ -124,6 +126,7 @@ impl Mirror {
             source_cluster_id: mirror.source_cluster_id.as_deref().map(str::to_owned),
             topics: topics(mirror),
             written_directly: written_directly(&mirror.mirror_topics),
+            not_observed: not_observed(&mirror.mirror_topics),
             groups: Groups {
                 total: mirror.mirror_groups.len(),
                 here: mirror.mirror_groups.iter().filter(|group| group.is_here).count(),
@@ -160,6 +163,12 @@ impl Mirror {
             let topics = named(&self.written_directly);
             blocks.push(Block::Line(format!(
                 "producers still use the source cluster for: {topics}"
+            )));
+        }
+        if self.forwards_writes && !self.not_observed.is_empty() {
+            let topics = named(&self.not_observed);
+            blocks.push(Block::Line(format!(
+                "it is not known yet whether producers still use the source cluster for: {topics}"
             )));
         }
         let Groups {

@@ -2,10 +2,12 @@
 
 use clap::Args;
 use serde::Serialize;
-use strom_operations::mirror_status::TopicStatus;
+use strom_config::SCHEMAS_TOPIC;
+use strom_operations::mirror_status::{TopicStatus, state_of};
 use strom_types::quantity;
 
-use super::switch::{Switch, SwitchArgs};
+use super::registry::registry_topic;
+use super::switch::{Switch, SwitchArgs, describe};
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::admin::mirrors::MirrorAction;
@@ -53,6 +55,9 @@ pub(super) async fn run(args: &FailoverArgs, client: &Client, output: &mut Outpu
     output.show(&Failover {
         topics: copies.collect(),
     })?;
+    if let Some(text) = schemas_lag(&args.switch.mirror, client).await {
+        output.note(&text);
+    }
     if args.switch.dry_run {
         return Ok(());
     }
@@ -62,4 +67,30 @@ pub(super) async fn run(args: &FailoverArgs, client: &Client, output: &mut Outpu
     );
     output.confirm(&change, args.switch.yes)?;
     switch.run(output).await
+}
+
+/// Records of any topic may use schemas that are not copied yet. An error here must not prevent a failover.
+async fn schemas_lag(mirror: &str, client: &Client) -> Option<String> {
+    let name = registry_topic(client)
+        .await
+        .unwrap_or_else(|_| SCHEMAS_TOPIC.to_owned());
+    let topics = describe(mirror, client).await.ok()?.mirror_topics;
+    let topic = topics.iter().find(|one| *one.topic == *name)?;
+    if topic.partitions.iter().all(|one| state_of(one).is_writable()) {
+        return None;
+    }
+    let status = TopicStatus::of_copy(topic);
+    let lag = match status.lag_records.zip(status.lag_seconds) {
+        Some((records, seconds)) => {
+            format!(
+                "lacks at least {}, and was last complete {seconds} s ago",
+                quantity(records, "record")
+            )
+        }
+        None => "has an unknown lag".to_owned(),
+    };
+    Some(format!(
+        "the schema registry's topic {name} {lag}. Newer schemas may be missing although their records are here. \
+         After its failover, let this cluster's registry accept changes: strom mirror move-registry {mirror} --force"
+    ))
 }

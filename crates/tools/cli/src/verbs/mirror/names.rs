@@ -68,6 +68,18 @@ pub(super) struct TopicChoice {
 }
 
 impl TopicChoice {
+    pub(super) fn only(topic: &str) -> Self {
+        TopicChoice {
+            topics: vec![topic.replace('.', r"\.")],
+            all: false,
+        }
+    }
+
+    /// Whether the topic is chosen by its name, and not only by a pattern.
+    pub(super) fn names(&self, topic: &str) -> bool {
+        self.topics.iter().any(|one| one.replace(r"\.", ".") == topic)
+    }
+
     pub(super) fn filter(&self) -> Result<NameFilter, Error> {
         let everything = [".*".to_owned()];
         let topics = if self.all { &everything[..] } else { &self.topics };

@@ -12,6 +12,7 @@ mod topics;
 use clap::Args;
 use serde::Serialize;
 use strom_config::{BrokerLayers, ConfigMap};
+use strom_security::acl::ResourceType;
 use strom_types::quantity;
 
 use self::advice::Advice;
@@ -29,7 +30,7 @@ use crate::output::{Block, Output, View, human_bytes};
 
 /// Show what would be copied, what would be different, and what has to be done by hand
 ///
-/// Connect to the source cluster as the mirror's user. The plan contains only what this user may describe.
+/// The plan contains only what the user may describe in the source cluster, and names the permissions that it lacks.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct PlanArgs {
     /// Name of the mirror
@@ -96,7 +97,11 @@ pub(super) async fn run(args: &PlanArgs, connect: &ConnectionArgs, output: &mut 
     let mut views = source.client.all_topics().await?;
     let unmatched = topic_filter.unmatched(views.iter().map(|topic| topic.name.as_str()));
     advice.task("these patterns match no topic of the source", &unmatched);
-    schemas::advise(&views, &mut advice);
+    if source.hides(ResourceType::Topic).await? {
+        let text = "let the mirror's user describe all topics of the source; otherwise some may be missing in this plan";
+        advice.tasks.push(text.to_owned());
+    }
+    schemas::advise(&source.client, &here, &args.mirror, &views, &mut advice).await;
     views.retain(|topic| topic_filter.selects(&topic.name));
     advice.note("internal topics are not copied", &foreign_internal_topics(&views));
     views.retain(|topic| !is_internal(topic));

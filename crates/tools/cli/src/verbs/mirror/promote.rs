@@ -1,33 +1,41 @@
 //! `strom mirror promote`: makes copies ordinary topics.
 
 use clap::Args;
-use strom_kafka_codec::messages::describe_mirrors_response::MirrorTopic;
-use strom_operations::mirror_status::written_directly;
-use strom_operations::partition_names::named;
 
+use super::direct_writes::known_producers;
+use super::source::SourceArgs;
 use super::switch::{Switch, SwitchArgs};
+use crate::args::ConnectionArgs;
 use crate::exit::Error;
-use crate::kafka::Client;
 use crate::kafka::admin::mirrors::MirrorAction;
 use crate::output::Output;
 
 /// Make copies ordinary topics, once they have all records of the source cluster
 ///
-/// Move or stop the producers at the source cluster first. Producers that use this cluster keep running.
+/// Move or stop the producers at the source cluster first. Producers that use this cluster keep running. The command
+/// waits until the leaders have observed the source cluster for a minute, and refuses if a producer wrote there. It
+/// leaves out the topic of a schema registry, unless --topics has its name.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct PromoteArgs {
     #[command(flatten)]
     switch: SwitchArgs,
-    /// Promote topics although producers wrote to the source cluster directly in the last minute
+    /// Promote topics although producers may still write to the source cluster directly
     #[arg(long)]
     force: bool,
     /// End promotions that are not complete; these topics follow the source cluster again
     #[arg(long, conflicts_with_all = ["force", "dry_run"])]
     cancel: bool,
+    #[command(flatten)]
+    source: SourceArgs,
 }
 
-pub(super) async fn run(args: &PromoteArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
-    let switch = Switch::of(MirrorAction::Promote, &args.switch, client).await?;
+pub(super) async fn run(
+    args: &PromoteArgs,
+    connect: &ConnectionArgs,
+    output: &mut Output,
+) -> Result<(), Error> {
+    let (client, mirror) = (connect.client(), &args.switch.mirror);
+    let switch = Switch::of(MirrorAction::Promote, &args.switch, &client).await?;
     if args.cancel {
         switch.cancel().await?;
         output.note(
@@ -36,23 +44,18 @@ pub(super) async fn run(args: &PromoteArgs, client: &Client, output: &mut Output
         return Ok(());
     }
     let switch = switch.without_complete_topics();
-    if !args.force {
-        check_producers(switch.topics())?;
+    let mut switch = switch.without_registry(output).await?;
+    if !args.force && !switch.topics().is_empty() {
+        let warning = match args.source.cluster(mirror, connect) {
+            Ok(source) => known_producers(&source, switch.topics(), switch.forwards_writes).await,
+            Err(error) => Some(format!(
+                "cannot list the producers of the source cluster: {error}"
+            )),
+        };
+        if let Some(warning) = warning {
+            output.note(&warning);
+        }
+        switch = switch.when_quiet().await?;
     }
-    switch.confirm_and_run(output).await
-}
-
-/// Records that are written to the source after the promotion are not copied.
-fn check_producers(topics: &[MirrorTopic]) -> Result<(), Error> {
-    let written = written_directly(topics);
-    match written.is_empty() {
-        true => Ok(()),
-        false => Err(Error::failed(
-            format!(
-                "producers wrote to the source cluster directly in the last minute: {}",
-                named(&written)
-            ),
-            "move or stop the producers there, and wait a minute; or add --force",
-        )),
-    }
+    Box::pin(switch.confirm_and_run(output)).await
 }

@@ -11,7 +11,7 @@ use crate::output::Output;
 /// Make promoted topics follow the source cluster again, once it has all their records
 ///
 /// The mirror must forward writes. Producers keep running, except for transactional ones. Afterwards, clients can use
-/// either cluster.
+/// either cluster. The topic of a schema registry is left out, unless --topics has its name.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RevertArgs {
     #[command(flatten)]
@@ -28,5 +28,6 @@ pub(super) async fn run(args: &RevertArgs, client: &Client, output: &mut Output)
         output.note("these topics stay promoted, except for partitions that were already reverted");
         return Ok(());
     }
-    switch.without_complete_topics().confirm_and_run(output).await
+    let switch = switch.without_complete_topics().without_registry(output).await?;
+    switch.confirm_and_run(output).await
 }

@@ -4,18 +4,23 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
+use strom_config::SCHEMAS_TOPIC;
 use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorPartition, MirrorTopic};
-use strom_operations::mirror_status::{TopicStatus, lag_of, state_of};
+use strom_operations::mirror_status::{TopicStatus, lag_of, not_observed, state_of};
+use strom_operations::partition_names::named;
 use strom_types::quantity;
 
+use super::direct_writes::{check_none_seen, check_quiet};
 use super::names::TopicChoice;
+use super::registry::registry_topic;
 use super::topic_table::topic_table;
 use crate::args::TimeSpan;
 use crate::exit::Error;
-use crate::kafka::admin::mirrors::{CopyState, MirrorAction, MirroredNames};
+use crate::kafka::admin::mirrors::{CopyState, MIRROR_CHECKS_LEVEL, MirrorAction, MirroredNames};
 use crate::kafka::{Client, KafkaError};
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;
+use crate::verbs::features::{self, STROM_VERSION};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Limit of partitions whose reasons are shown.
@@ -25,7 +30,7 @@ const REASONS_MAX: usize = 10;
 pub(super) struct SwitchArgs {
     /// Name of the mirror
     #[arg(value_name = "NAME")]
-    mirror: String,
+    pub(super) mirror: String,
     #[command(flatten)]
     topics: TopicChoice,
     /// Show the topics without changing them
@@ -39,11 +44,25 @@ pub(super) struct SwitchArgs {
     pub(super) yes: bool,
 }
 
+impl SwitchArgs {
+    pub(super) fn of_topic(mirror: &str, topic: &str, dry_run: bool, wait: TimeSpan, yes: bool) -> Self {
+        SwitchArgs {
+            mirror: mirror.to_owned(),
+            topics: TopicChoice::only(topic),
+            dry_run,
+            wait,
+            yes,
+        }
+    }
+}
+
 /// A change of some topics of a mirror.
 pub(super) struct Switch<'a> {
     action: MirrorAction,
     topics: Vec<MirrorTopic>,
-    forwards_writes: bool,
+    pub(super) forwards_writes: bool,
+    /// Whether producers must not have written to the source cluster directly for a minute.
+    needs_quiet: bool,
     /// Patterns that match no topic.
     unmatched: Vec<String>,
     args: &'a SwitchArgs,
@@ -67,7 +86,7 @@ impl View for SwitchedTopics {
     }
 }
 
-async fn describe(mirror: &str, client: &Client) -> Result<DescribedMirror, KafkaError> {
+pub(super) async fn describe(mirror: &str, client: &Client) -> Result<DescribedMirror, KafkaError> {
     let names = [mirror.to_owned()];
     let found = client.describe_mirrors(Some(&names)).await?.into_iter().next();
     Ok(found.unwrap_or_default())
@@ -94,6 +113,7 @@ impl<'a> Switch<'a> {
             action,
             topics,
             forwards_writes: described.forward_writes,
+            needs_quiet: false,
             unmatched,
             args,
             client,
@@ -126,6 +146,50 @@ impl<'a> Switch<'a> {
         Switch { topics, ..self }
     }
 
+    /// Leaves out the topic of a schema registry, unless it is chosen by its name. It must switch together with the
+    /// registry, which writes too rarely for a leader to notice it.
+    pub(super) async fn without_registry(mut self, output: &mut Output) -> Result<Self, KafkaError> {
+        let own = registry_topic(self.client).await?;
+        let (choice, mirror) = (&self.args.topics, &self.args.mirror);
+        let option = if self.action == MirrorAction::Revert {
+            " --back"
+        } else {
+            ""
+        };
+        self.topics.retain(|topic| {
+            let name = topic.topic.as_str();
+            let is_left_out = [own.as_str(), SCHEMAS_TOPIC].contains(&name) && !choice.names(name);
+            if is_left_out {
+                output.note(&format!(
+                    "{name} is left out, because it belongs to a schema registry: strom mirror move-registry {mirror}{option}"
+                ));
+            }
+            !is_left_out
+        });
+        Ok(self)
+    }
+
+    /// Makes a promotion depend on a minute without direct writes. Fails if there were some.
+    pub(super) async fn when_quiet(mut self) -> Result<Self, Error> {
+        if self.topics.is_empty() {
+            return Ok(self);
+        }
+        check_none_seen(&self.topics)?;
+        let mut features = features::describe(self.client).await?.features.into_iter();
+        let strom = features.find(|one| one.name == STROM_VERSION);
+        let Some(strom) = strom.filter(|one| one.supported_max >= MIRROR_CHECKS_LEVEL) else {
+            return Err(Error::failed(
+                "this version of Strom cannot confirm that no producer writes to the source cluster",
+                "upgrade the cluster; or stop the producers there, and add --force",
+            ));
+        };
+        if strom.finalized >= Some(MIRROR_CHECKS_LEVEL) {
+            self.action = MirrorAction::PromoteWhenQuiet;
+        }
+        self.needs_quiet = true;
+        Ok(self)
+    }
+
     async fn send(&self, action: MirrorAction, validate_only: bool) -> Result<(), KafkaError> {
         let names = MirroredNames {
             topics: self.topics.iter().map(|topic| topic.topic.to_string()).collect(),
@@ -143,6 +207,14 @@ impl<'a> Switch<'a> {
 
     /// Shows the topics, and switches them unless this is a dry run.
     pub(super) async fn confirm_and_run(&self, output: &mut Output) -> Result<(), Error> {
+        match self.confirm(output).await? {
+            true => self.run(output).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Shows the topics. Returns whether to switch them.
+    pub(super) async fn confirm(&self, output: &mut Output) -> Result<bool, Error> {
         let [verb, ..] = self.verb();
         if !self.unmatched.is_empty() {
             output.note(&format!(
@@ -155,12 +227,16 @@ impl<'a> Switch<'a> {
                 MirrorAction::Revert => "none of the chosen topics is promoted",
                 _ => "all chosen topics are promoted already",
             });
-            return Ok(());
+            return Ok(false);
         }
         self.send(self.action, true).await?;
         let summary = SwitchedTopics(self.topics.iter().map(TopicStatus::of).collect());
         if self.args.dry_run {
-            return output.show(&summary);
+            output.show(&summary)?;
+            if self.needs_quiet {
+                check_quiet(&self.topics)?;
+            }
+            return Ok(false);
         }
         output.show_as_note(&summary);
         let count = quantity(self.topics.len(), "topic");
@@ -169,19 +245,59 @@ impl<'a> Switch<'a> {
             true => output.confirm_reversible(&plan, self.args.yes)?,
             false => output.confirm(&plan, self.args.yes)?,
         }
-        self.run(output).await
+        Ok(true)
+    }
+
+    /// Each leader decides only for its partition. Without this wait, a producer that writes to some partitions would
+    /// leave its topic partly promoted.
+    async fn wait_until_quiet(&self, output: &mut Output) -> Result<(), Error> {
+        let (begun, mut topics) = (Instant::now(), self.current_topics().await?);
+        let unknown = not_observed(&topics);
+        if !unknown.is_empty() {
+            output.note(&format!(
+                "waiting until the leaders have observed the source cluster for a minute: {}",
+                named(&unknown)
+            ));
+        }
+        while !not_observed(&topics).is_empty() && begun.elapsed() < self.args.wait.0 {
+            check_none_seen(&topics)?;
+            tokio::time::sleep(POLL_INTERVAL).await;
+            topics = self.current_topics().await?;
+        }
+        check_quiet(&topics)
     }
 
     /// Changes the topics, and waits until all partitions have switched.
     pub(super) async fn run(&self, output: &mut Output) -> Result<(), Error> {
+        if self.needs_quiet {
+            self.wait_until_quiet(output).await?;
+        }
         self.send(self.action, false).await?;
+        let outcome = self.wait_until_switched(output).await;
+        if outcome.is_err() && self.watches_source() {
+            self.cancel().await?;
+            output.note("cancelled the promotion, except for partitions that were already promoted");
+        }
+        outcome
+    }
+
+    /// Below `MIRROR_CHECKS_LEVEL`, leaders do not look for direct writes while a promotion waits.
+    fn watches_source(&self) -> bool {
+        self.needs_quiet && self.action == MirrorAction::Promote
+    }
+
+    async fn wait_until_switched(&self, output: &mut Output) -> Result<(), Error> {
         let (mirror, [_, doing, done]) = (&self.args.mirror, self.verb());
         let total: usize = self.topics.iter().map(|topic| topic.partitions.len()).sum();
         let count = |partitions: usize| u64::try_from(partitions).unwrap_or(u64::MAX);
         let mut progress = Progress::new(doing, Some(count(total)), output).of("partitions");
         let (begun, mut left) = (Instant::now(), total);
         let open = loop {
-            let open = self.open_partitions().await?;
+            let topics = self.current_topics().await?;
+            let open = self.open_partitions(&topics);
+            if self.watches_source() && !open.is_empty() {
+                check_quiet(&topics)?;
+            }
             progress.add(count(left.saturating_sub(open.len())), 0, output);
             left = left.min(open.len());
             if open.iter().all(|one| one.has_failed) || begun.elapsed() >= self.args.wait.0 {
@@ -213,14 +329,18 @@ impl<'a> Switch<'a> {
         ))
     }
 
-    async fn open_partitions(&self) -> Result<Vec<OpenPartition>, KafkaError> {
+    async fn current_topics(&self) -> Result<Vec<MirrorTopic>, KafkaError> {
         let mut topics = describe(&self.args.mirror, self.client).await?.mirror_topics;
         topics.retain(|topic| self.topics.iter().any(|chosen| chosen.topic == topic.topic));
+        Ok(topics)
+    }
+
+    fn open_partitions(&self, topics: &[MirrorTopic]) -> Vec<OpenPartition> {
         let open = topics.iter().flat_map(|topic| {
             let open = topic.partitions.iter().filter(|one| !self.is_complete(one));
             open.map(|one| OpenPartition::of(&topic.topic, one))
         });
-        Ok(open.collect())
+        open.collect()
     }
 }
 

@@ -17,10 +17,6 @@ pub(super) async fn check(
     scope: &CheckScope<'_>,
     obstacles: &mut Obstacles,
 ) -> Result<Vec<String>, KafkaError> {
-    if scope.source.hides_groups().await {
-        let hidden = "groups that the user may not describe at the source";
-        obstacles.add(ObstacleKind::NotChecked, hidden.to_owned());
-    }
     let groups = list_groups(&scope.source.client).await?;
     for chunk in groups.chunks(CONCURRENT_MAX) {
         let checks: Vec<_> = chunk.iter().map(|group| check_group(scope, group)).collect();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use strom_http_clients::registry::SchemaRegistry;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 
 use crate::kafka::{Client, KafkaError, TopicView};
@@ -11,6 +12,7 @@ use crate::verbs::mirror::source::SourceCluster;
 pub(super) struct CheckScope<'a> {
     pub(super) source: &'a SourceCluster,
     pub(super) here: &'a Client,
+    pub(super) old_registry: Option<&'a SchemaRegistry>,
     /// Has only the selected topics.
     pub(super) mirror: &'a DescribedMirror,
     /// The selected topics of the source, sorted by name. The mirror may lack some.
@@ -51,7 +53,10 @@ pub(super) enum ObstacleKind {
     GroupsNotCopied,
     OffsetsBehind,
     ConfigsDiffer,
+    LessDurable,
     AclsMissing,
+    RegistryNotMoved,
+    SchemaIdsConflict,
     NotChecked,
 }
 
@@ -70,6 +75,9 @@ impl ObstacleKind {
             Self::OffsetsBehind => "groups whose offsets here are behind the source",
             Self::ConfigsDiffer => "topic configs that differ",
             Self::AclsMissing => "ACLs that exist only at the source",
+            Self::LessDurable => "topics that tolerate fewer failures here",
+            Self::RegistryNotMoved => "schema registries that wait for `strom mirror move-registry`",
+            Self::SchemaIdsConflict => "schema ids that cannot be served",
             Self::NotChecked => "could not be checked",
         }
     }

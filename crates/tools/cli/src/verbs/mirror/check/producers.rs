@@ -1,15 +1,14 @@
 //! Finds producers that still write to the source cluster directly.
 
-use std::collections::BTreeMap;
-
 use strom_kafka_codec::messages::describe_producers_response::ProducerState;
 use strom_operations::mirror_status::written_directly;
 use strom_types::ProducerId;
 
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
 use crate::datetime::Timestamp;
+use crate::kafka::KafkaError;
 use crate::kafka::admin::transactions::OPEN_STATES;
-use crate::kafka::{KafkaError, TopicPartition};
+use crate::verbs::mirror::direct_writes::is_direct;
 
 /// Producers that wrote this recently are probably still running.
 const ACTIVE_WITHIN_MS: u64 = 60_000;
@@ -19,37 +18,16 @@ pub(super) async fn check(scope: &CheckScope<'_>, obstacles: &mut Obstacles) -> 
         obstacles.add(ObstacleKind::DirectWrites, topic);
     }
     let transactions = unless_unsupported(scope.source.transactions().await)?;
-    let mut ids: BTreeMap<i64, String> = BTreeMap::new();
-    for transaction in transactions {
-        if scope.is_complete && OPEN_STATES.contains(&transaction.state.as_str()) {
-            obstacles.add(
-                ObstacleKind::OpenTransactions,
-                transaction.transactional_id.clone(),
-            );
-        }
-        ids.insert(transaction.producer_id, transaction.transactional_id);
-    }
-    let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
-    for view in scope.views {
-        for (&index, partition) in view.partitions.iter().filter(|(_, one)| one.leader >= 0) {
-            by_leader
-                .entry(partition.leader)
-                .or_default()
-                .push(TopicPartition::new(&view.name, index));
-        }
+    let is_open = |state: &str| scope.is_complete && OPEN_STATES.contains(&state);
+    for transaction in transactions.iter().filter(|one| is_open(&one.state)) {
+        let id = transaction.transactional_id.clone();
+        obstacles.add(ObstacleKind::OpenTransactions, id);
     }
     let (mirrored, now) = (scope.mirrored(), Timestamp::now());
-    for (leader, keys) in by_leader {
-        for (key, producer) in unless_unsupported(scope.source.client.producers(leader, &keys).await)? {
-            let is_forwarded = scope.mirror.forward_writes && mirrored.contains(&*key.topic);
-            if let Some(kind) = activity(&producer, is_forwarded, now) {
-                let id = producer.producer_id;
-                let name = ids.get(&id).cloned();
-                obstacles.add(
-                    kind,
-                    name.unwrap_or_else(|| format!("producer {id} in {}", key.topic)),
-                );
-            }
+    for producer in unless_unsupported(scope.source.producers(scope.views, &transactions).await)? {
+        let is_forwarded = scope.mirror.forward_writes && mirrored.contains(&*producer.key.topic);
+        if let Some(kind) = activity(&producer.state, is_forwarded, now) {
+            obstacles.add(kind, producer.name);
         }
     }
     Ok(())
@@ -63,8 +41,6 @@ fn unless_unsupported<T>(outcome: Result<Vec<T>, KafkaError>) -> Result<Vec<T>, 
     }
 }
 
-/// `is_forwarded` is whether the mirror writes to the partition for Strom's clients. They keep their producer ids,
-/// which are never in Kafka's range.
 fn activity(producer: &ProducerState, is_forwarded: bool, now: Timestamp) -> Option<ObstacleKind> {
     let id = ProducerId(producer.producer_id);
     if id.is_of_reverse_copy() {
@@ -73,9 +49,8 @@ fn activity(producer: &ProducerState, is_forwarded: bool, now: Timestamp) -> Opt
     if producer.current_txn_start_offset >= 0 {
         return Some(ObstacleKind::OpenTransactions);
     }
-    let is_direct = !is_forwarded || id.may_collide();
     let is_recent = now.0.abs_diff(producer.last_timestamp) < ACTIVE_WITHIN_MS;
-    (is_direct && is_recent).then_some(ObstacleKind::ActiveProducers)
+    (is_direct(id, is_forwarded) && is_recent).then_some(ObstacleKind::ActiveProducers)
 }
 
 #[cfg(test)]

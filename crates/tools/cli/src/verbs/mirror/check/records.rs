@@ -5,14 +5,17 @@ use std::collections::BTreeMap;
 use futures::StreamExt;
 use serde::Serialize;
 use strom_kafka_codec::messages::describe_mirrors_response::{MirrorPartition, MirrorTopic};
-use strom_types::Offset;
+use strom_operations::mirror_status::state_of;
+use strom_types::{Offset, quantity};
 
 use super::comparison::{Comparison, compare};
 use crate::exit::Error;
+use crate::kafka::admin::mirrors::CopyState;
 use crate::kafka::consume::offsets::{EARLIEST, Offsets};
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
 use crate::output::Output;
 use crate::progress::Progress;
+use crate::verbs::mirror::last_values::{CompactedPartition, DifferentKeys};
 use crate::verbs::mirror::source::CONCURRENT_MAX;
 
 /// Number of places in each partition that are compared without --full.
@@ -27,6 +30,8 @@ struct PartitionPair {
     start: Offset,
     end: Offset,
     is_compacted: bool,
+    has_retention: bool,
+    state: CopyState,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -50,7 +55,7 @@ pub(super) async fn compare_topics(
     let total = u64::try_from(pairs.len()).unwrap_or(u64::MAX);
     let mut progress = Progress::new("comparing", Some(total), output).of("partitions");
     let checks = pairs.into_iter().map(|pair| async move {
-        let checked = check(&pair, full, source, here).await;
+        let checked = Box::pin(compare_partition(&pair, full, source, here)).await;
         (pair.key, checked)
     });
     let mut checks = futures::stream::iter(checks).buffer_unordered(CONCURRENT_MAX);
@@ -66,12 +71,10 @@ pub(super) async fn compare_topics(
             });
         topic.partitions += 1;
         match checked {
-            Ok(comparison) => {
-                topic.records += comparison.records;
-                if !comparison.differing.is_empty() {
-                    topic.differing += 1;
-                    problems.push(format!("{key} differs at offsets {:?}", comparison.differing));
-                }
+            Ok((records, difference)) => {
+                topic.records += records;
+                topic.differing += usize::from(difference.is_some());
+                problems.extend(difference.map(|difference| format!("{key} {difference}")));
             }
             Err(error) => problems.push(format!("{key} was not compared: {error}")),
         }
@@ -109,6 +112,8 @@ async fn pairs(topics: &[MirrorTopic], here: &Client, source: &Client) -> Result
                     source_leader,
                     copy_leader,
                     is_compacted: policy.is_some_and(|policy| policy.contains("compact")),
+                    has_retention: policy.is_some_and(|policy| policy.contains("delete")),
+                    state: state_of(partition),
                 });
             }
         }
@@ -129,6 +134,46 @@ async fn both(views: &[TopicView], source_views: &[TopicView], here: &Client, so
 /// Records that were written to the source after a promotion are not here.
 fn copied_end(partition: &MirrorPartition) -> Offset {
     (partition.source_end_offset - partition.late_records).min(partition.end_offset)
+}
+
+/// Returns the number of compared records, and how the partition differs.
+async fn compare_partition(
+    pair: &PartitionPair,
+    full: bool,
+    source: &Client,
+    here: &Client,
+) -> Result<(u64, Option<String>), KafkaError> {
+    let Comparison {
+        records, differing, ..
+    } = check(pair, full, source, here).await?;
+    if !differing.is_empty() {
+        return Ok((records, Some(format!("differs at offsets {differing:?}"))));
+    }
+    if pair.state == CopyState::Failed {
+        return Ok((
+            records,
+            Some("has failed, and no longer follows the source".to_owned()),
+        ));
+    }
+    if !pair.is_compacted {
+        return Ok((records, None));
+    }
+    // Without retention, a higher start in one cluster only means that its first keys were replaced or deleted.
+    let start = if pair.has_retention { pair.start } else { 0 };
+    let is_promoted = pair.state.is_writable();
+    let end = if is_promoted { pair.end } else { Offset::MAX };
+    let partition = CompactedPartition {
+        key: &pair.key,
+        source,
+        here,
+        offsets: start..end,
+        is_promoted,
+    };
+    let DifferentKeys { count, first_offset } = partition.different_keys(full).await?;
+    let keys = quantity(count, "key");
+    let difference =
+        first_offset.map(|offset| format!("differs in the last value of {keys}, first at offset {offset}"));
+    Ok((records, difference))
 }
 
 /// Compares all records, or samples from the whole partition.

@@ -1,13 +1,13 @@
-//! Compares the topic configs and ACLs of both clusters.
+//! Compares the topic configs, replicas and ACLs of both clusters.
 
-use strom_config::{ConfigMap, SourceConfig, copy_configs};
-use strom_security::Principal;
+use strom_config::{ConfigMap, SCHEMA_REGISTRY, SourceConfig, copy_configs, is_schema_config};
 
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
 use crate::changes::config_plan::or_empty;
 use crate::kafka::KafkaError;
 use crate::kafka::admin::acls::name_of;
 use crate::kafka::admin::configs::ConfigEntry;
+use crate::verbs::mirror::durability::lower_values;
 use crate::verbs::mirror::source::acls;
 
 pub(super) async fn check_configs(
@@ -21,7 +21,15 @@ pub(super) async fn check_configs(
         let Some(here) = of_here.remove(&topic) else {
             continue;
         };
-        let compared = source.and_then(|source| here.map(|here| differences(&source, &here)));
+        let compared = source.and_then(|source| {
+            here.map(|here| {
+                [
+                    differences(&source, &here),
+                    validation_differences(&source, &here),
+                ]
+                .concat()
+            })
+        });
         for difference in obstacles.checked("topic configs", compared).unwrap_or_default() {
             obstacles.add(ObstacleKind::ConfigsDiffer, format!("{topic} ({difference})"));
         }
@@ -41,19 +49,45 @@ fn differences(source: &[ConfigEntry], here: &[ConfigEntry]) -> Vec<String> {
         let (wanted, value) = (copy.value()?, values.get(key)?.as_str());
         // The order of a list has no meaning.
         let is_same = value == wanted || value.split(',').eq(wanted.rsplit(','));
-        (!is_same).then(|| format!("{key} is {} instead of {}", or_empty(value), or_empty(wanted)))
+        (!is_same).then(|| difference(key, value, wanted))
     });
     differences.collect()
+}
+
+/// The source refuses records that are copied back if only it validates them. So these configs count even if the
+/// mirror does not copy them.
+fn validation_differences(source: &[ConfigEntry], here: &[ConfigEntry]) -> Vec<String> {
+    let is_validation = |entry: &&ConfigEntry| is_schema_config(&entry.key) && entry.key != SCHEMA_REGISTRY;
+    let differences = source.iter().filter(is_validation).filter_map(|entry| {
+        let own = here.iter().find(|own| own.key == entry.key);
+        let is_set = !entry.is_default || own.is_some_and(|own| !own.is_default);
+        let [wanted, value] =
+            [Some(entry), own].map(|one| one.and_then(|one| one.value.as_deref()).unwrap_or_default());
+        (is_set && !value.eq_ignore_ascii_case(wanted)).then(|| difference(&entry.key, value, wanted))
+    });
+    differences.collect()
+}
+
+fn difference(key: &str, value: &str, wanted: &str) -> String {
+    format!("{key} is {} instead of {}", or_empty(value), or_empty(wanted))
+}
+
+pub(super) async fn check_durability(
+    scope: &CheckScope<'_>,
+    obstacles: &mut Obstacles,
+) -> Result<(), KafkaError> {
+    for lower in lower_values(&scope.source.client, scope.here, scope.views).await? {
+        obstacles.add(ObstacleKind::LessDurable, lower);
+    }
+    Ok(())
 }
 
 pub(super) async fn check_acls(scope: &CheckScope<'_>, obstacles: &mut Obstacles) -> Result<(), KafkaError> {
     let of_source = acls(&scope.source.client).await?;
     let of_here = acls(scope.here).await?;
-    let user = scope.source.user.as_deref().map(Principal::user);
-    // Only the source needs the permissions of the mirror's user.
     for acl in of_source
         .difference(&of_here)
-        .filter(|acl| user.as_ref() != Some(&acl.principal))
+        .filter(|acl| !scope.source.is_own(acl))
     {
         obstacles.add(ObstacleKind::AclsMissing, name_of(acl));
     }

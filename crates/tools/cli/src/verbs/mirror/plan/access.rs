@@ -1,14 +1,14 @@
-//! Users, ACLs, quotas and transactional ids of the source, which a mirror does not copy.
+//! Users, ACLs, quotas and transactional ids of the source that this cluster lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strom_security::acl::{AclFilter, ResourceType};
 use strom_types::{ErrorCode, quantity};
 
 use super::advice::Advice;
 use crate::kafka::admin::quotas::{CLIENT_ID, QuotaEntity, USER, entity_name};
 use crate::kafka::{Client, KafkaError};
 use crate::verbs::mirror::source::{SourceCluster, acls};
-use strom_security::acl::AclFilter;
 
 /// An entity, the key of its quota, and the limit.
 type Quota = (QuotaEntity, String, f64);
@@ -19,17 +19,20 @@ type Precedence = [u8; 2];
 const THROTTLES: [&str; 3] = ["consumer_byte_rate", "producer_byte_rate", "request_percentage"];
 
 pub(super) async fn advise(source: &SourceCluster, here: &Client, mirror: &str, advice: &mut Advice) {
-    let users = missing(
+    let user = source.user.as_deref();
+    let mut users = missing(
         "the users",
         users(&source.client).await,
         users(here).await,
         advice,
     );
+    users.retain(|name| Some(name.as_str()) != user);
     advice.task(
         "set the passwords of these users here, since Kafka does not return them",
         &users,
     );
-    let acls = missing("the ACLs", acls(&source.client).await, acls(here).await, advice);
+    let mut acls = missing("the ACLs", acls(&source.client).await, acls(here).await, advice);
+    acls.retain(|acl| !source.is_own(acl));
     let described = here.describe_acls(&AclFilter::default()).await;
     if !acls.is_empty() && described.is_err_and(|error| error.code() == Some(ErrorCode::SecurityDisabled)) {
         let text =
@@ -42,23 +45,38 @@ pub(super) async fn advise(source: &SourceCluster, here: &Client, mirror: &str, 
         here.describe_quotas(&all).await,
     );
     if let Ok(quotas) = &of_source {
-        let throttles = throttles(quotas, source.user.as_deref(), &format!("strom-mirror-{mirror}"));
+        let throttles = throttles(quotas, user, &format!("strom-mirror-{mirror}"));
         advice.task(
             "these quotas slow down the mirror; with --forward-writes, exempt its user, or forwarded writes can time out",
             &throttles,
         );
     }
-    let texts = |quotas: Vec<Quota>| quotas.iter().map(quota_text).collect::<BTreeSet<String>>();
+    let texts = |mut quotas: Vec<Quota>| {
+        quotas.retain(|(entity, ..)| user.is_none() || name_in(entity, USER).flatten() != user);
+        quotas.iter().map(quota_text).collect::<BTreeSet<String>>()
+    };
     let quotas = missing("the quotas", of_source.map(texts), of_here.map(texts), advice);
-    for (count, noun, kind) in [(acls.len(), "ACL", "acls"), (quotas.len(), "quota", "quotas")] {
+    let exception = user.map(|user| format!(", and leaves out those of its user {user}"));
+    let exception = exception.unwrap_or_default();
+    for (count, noun) in [(acls.len(), "ACL"), (quotas.len(), "quota")] {
         if count > 0 {
-            let export = format!("strom apply --export --only {kind}");
-            let text = format!(
-                "copy {}: run `{export}` against the source, and apply the file here",
-                quantity(count, noun)
-            );
-            advice.tasks.push(text);
+            let count = quantity(count, noun);
+            let text = format!("`strom mirror create` copies {count}{exception}");
+            advice.notes.push(text);
         }
+    }
+    advise_on_transactions(source, advice).await;
+}
+
+async fn advise_on_transactions(source: &SourceCluster, advice: &mut Advice) {
+    match source.hides(ResourceType::TransactionalId).await {
+        Ok(true) => {
+            let text = "let the mirror's user describe all transactional ids of the source; otherwise transactional \
+                        producers may be missing in this plan";
+            advice.tasks.push(text.to_owned());
+        }
+        Ok(false) => {}
+        Err(error) => return advice.unread("the transactional ids", &error),
     }
     match source.transactions().await {
         Ok(listed) => {

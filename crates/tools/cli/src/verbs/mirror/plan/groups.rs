@@ -7,6 +7,7 @@ use serde::Serialize;
 use strom_config::{BrokerLayers, ConfigMap, Effective, validate_group};
 use strom_kafka_codec::ApiKey;
 use strom_operations::partition_names::named;
+use strom_security::acl::ResourceType;
 use strom_types::{ErrorCode, quantity};
 
 use super::advice::Advice;
@@ -48,7 +49,7 @@ pub(super) async fn plan(
     layers: BrokerLayers<'_>,
     advice: &mut Advice,
 ) -> Result<Vec<PlannedGroups>, KafkaError> {
-    if source.hides_groups().await {
+    if source.hides(ResourceType::Group).await? {
         let text = "let the mirror's user describe all groups of the source; otherwise they cannot move";
         advice.tasks.push(text.to_owned());
     }

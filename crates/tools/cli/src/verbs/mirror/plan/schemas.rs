@@ -1,18 +1,67 @@
-//! The steps that move the source's schema registry to this cluster.
+//! The source's schema registry: how it moves, and whether its ids mean other schemas here.
 
-use strom_config::{SCHEMA_REGISTRY, SCHEMAS_TOPIC};
+use std::collections::{BTreeMap, BTreeSet};
+
+use strom_config::SCHEMAS_TOPIC;
 
 use super::advice::Advice;
-use crate::kafka::TopicView;
+use crate::kafka::{Client, KafkaError, TopicView};
+use crate::verbs::mirror::registry::{load_registry, registry_topic};
 
 /// `views` has all topics of the source, also those that the mirror does not select.
-pub(super) fn advise(views: &[TopicView], advice: &mut Advice) {
-    if views.iter().any(|topic| topic.name == SCHEMAS_TOPIC) {
-        advice.tasks.push(format!(
-            "the source has the topic of a schema registry. To move it (see docs/using/schema-registry.md): \
-             1. mirror {SCHEMAS_TOPIC} with the other topics, and with --forward-writes if you want a way back; \
-             2. point clients at Strom's registry, and register new schemas at the old one; \
-             3. stop the old registry, promote {SCHEMAS_TOPIC}, and set its config {SCHEMA_REGISTRY}=true"
-        ));
+pub(super) async fn advise(
+    source: &Client,
+    here: &Client,
+    mirror: &str,
+    views: &[TopicView],
+    advice: &mut Advice,
+) {
+    let own = registry_topic(here).await.unwrap_or_else(|error| {
+        advice.unread("the schemas of this cluster", &error);
+        SCHEMAS_TOPIC.to_owned()
+    });
+    let exists = |name: &&str| views.iter().any(|topic| topic.name == *name);
+    let Some(topic) = [own.as_str(), SCHEMAS_TOPIC].into_iter().find(exists) else {
+        return;
+    };
+    advice.tasks.push(format!(
+        "the source has the topic of a schema registry. To move it (see docs/using/schema-registry.md): \
+         1. mirror {topic} with the other topics, and with --forward-writes if you want a way back; \
+         2. point clients at Strom's registry, and register new schemas at the old one; \
+         3. stop the old registry, and run `strom mirror move-registry {mirror}`"
+    ));
+    match Box::pin(ambiguous_ids(source, topic, here, &own)).await {
+        Ok(ids) => advice.task(
+            "these schema ids mean other schemas here, so consumers of the copies must keep using the old registry",
+            &ids,
+        ),
+        Err(error) => advice.unread("the schema ids of both clusters", &error),
     }
+}
+
+async fn ambiguous_ids(
+    source: &Client,
+    source_topic: &str,
+    here: &Client,
+    topic: &str,
+) -> Result<Vec<String>, KafkaError> {
+    if here.existing_topics(&[topic.to_owned()]).await?.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (old, own) = (
+        load_registry(source, source_topic).await?,
+        load_registry(here, topic).await?,
+    );
+    let mut guids: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for version in own.ids() {
+        let id = (version.context, version.id);
+        guids.entry(id).or_default().insert(version.guid);
+    }
+    let ambiguous = old.ids().filter(|version| {
+        let own = guids.get(&(version.context.clone(), version.id));
+        own.is_some_and(|own| !own.contains(&version.guid))
+    });
+    Ok(ambiguous
+        .map(|version| format!("{} ({})", version.id, version.subject))
+        .collect())
 }

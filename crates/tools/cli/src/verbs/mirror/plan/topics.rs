@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use strom_config::{BrokerLayers, ConfigCopy, ConfigMap, Effective, Omission, SourceConfig, copy_configs};
+use strom_config::{
+    BrokerLayers, ConfigCopy, ConfigMap, Effective, FORMER_TOPIC_IDS, Omission, SCHEMAS_TOPIC, SourceConfig,
+    copy_configs, copy_validation,
+};
 use strom_operations::health::{MIN_ISR, UnhealthyPartitions};
 use strom_operations::partition_names::named;
 
@@ -71,12 +74,13 @@ pub(super) async fn plan(
         values.collect()
     };
     let policies = values("cleanup.policy");
+    let has_schemas = names.iter().any(|name| name == SCHEMAS_TOPIC);
     let plan = |topic: &TopicView| {
         let (differences, problem) = match configs.get(&topic.name) {
             _ if existing.contains(&topic.name) => {
                 (Vec::new(), Some("exists here, and is left out".to_owned()))
             }
-            Some(Ok(entries)) => (differences(entries, layers), None),
+            Some(Ok(entries)) => (differences(entries, layers, has_schemas), None),
             Some(Err(error)) => (Vec::new(), Some(format!("its configs cannot be read: {error}"))),
             None => (Vec::new(), None),
         };
@@ -116,12 +120,21 @@ async fn foreign_topics(
     Ok(foreign)
 }
 
-fn differences(entries: &[ConfigEntry], layers: BrokerLayers<'_>) -> Vec<ConfigDifference> {
+/// `has_schemas` is whether the mirror copies the schemas that validation needs.
+fn differences(
+    entries: &[ConfigEntry],
+    layers: BrokerLayers<'_>,
+    has_schemas: bool,
+) -> Vec<ConfigDifference> {
     let source: Vec<SourceConfig<'_>> = entries.iter().map(SourceConfig::from).collect();
     let none = ConfigMap::new();
     let default = |key: &'static str| Some(Effective::topic(&none, layers).value(key)?.0.to_string());
-    let copies = copy_configs(&source, &none, default).into_iter();
-    let differences = copies.filter_map(|(key, copy)| {
+    let mut copies = copy_configs(&source, &none, default);
+    copies.remove(FORMER_TOPIC_IDS);
+    if has_schemas {
+        copies.extend(copy_validation(&source));
+    }
+    let differences = copies.into_iter().filter_map(|(key, copy)| {
         let config = source.iter().find(|config| config.key == key);
         let is_own = config.is_some_and(|config| config.is_own);
         let reason = match &copy {
@@ -158,7 +171,7 @@ fn advise_on_configs(topics: &[PlannedTopic], advice: &mut Advice) {
         .filter(|topic| topic.is_compacted && topic.bytes > 0);
     let compacted: Vec<String> = compacted.map(|topic| topic.topic.clone()).collect();
     advice.task(
-        "compacted topics must be copied within their delete.retention.ms, or deleted keys can remain here",
+        "compacted topics must be copied within their delete.retention.ms, or their copies fail",
         &compacted,
     );
     let text =

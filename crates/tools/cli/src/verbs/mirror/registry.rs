@@ -1,0 +1,49 @@
+//! The topic of a schema registry in either cluster.
+
+use strom_config::{SCHEMA_REGISTRY, SCHEMAS_TOPIC};
+use strom_schema_registry::Registry;
+
+use super::committed_records::{committed_range, read_committed};
+use crate::kafka::admin::configs::Resource;
+use crate::kafka::admin::groups::list_groups;
+use crate::kafka::admin::schema_registry::registry_health;
+use crate::kafka::{Client, KafkaError, TopicPartition};
+
+/// The protocol type of the group in which the instances of Confluent's registry elect their leader.
+const REGISTRY_PROTOCOL: &str = "sr";
+
+/// The topic that this cluster's registry uses, or the default one if it serves no registry.
+pub(super) async fn registry_topic(here: &Client) -> Result<String, KafkaError> {
+    let health = registry_health(here).await?;
+    Ok(health.map_or_else(|| SCHEMAS_TOPIC.to_owned(), |health| health.topic.to_string()))
+}
+
+/// Whether the topic belongs to the registry of this Strom cluster.
+pub(super) async fn is_marked(client: &Client, topic: &str) -> Result<bool, KafkaError> {
+    let mut configs = client
+        .describe_configs(&Resource::topic(topic))
+        .await?
+        .into_iter();
+    let mark = configs.find(|entry| entry.key == SCHEMA_REGISTRY);
+    let value = mark.and_then(|entry| entry.value);
+    Ok(value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")))
+}
+
+/// The groups of other registries that may be running with this cluster.
+pub(super) async fn running_registries(client: &Client) -> Result<Vec<String>, KafkaError> {
+    let mut groups = list_groups(client).await?;
+    groups.retain(|group| group.group_type() == REGISTRY_PROTOCOL && group.has_members() != Some(false));
+    Ok(groups.into_iter().map(|group| group.group).collect())
+}
+
+/// What Strom's registry serves from the records of this topic.
+pub(super) async fn load_registry(client: &Client, topic: &str) -> Result<Registry, KafkaError> {
+    let (key, mut registry) = (TopicPartition::new(topic, 0), Registry::default());
+    let offsets = committed_range(client, &key).await?;
+    read_committed(client, &key, offsets, &mut |record| {
+        // The registry counts unreadable records itself.
+        let _ = registry.replay(record.key.as_deref(), record.value.as_deref());
+    })
+    .await?;
+    Ok(registry)
+}
