@@ -3,7 +3,7 @@
 import dataclasses
 import enum
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from chaos.everything.client import Log
 from chaos.everything.ledger import NEVER
@@ -66,6 +66,21 @@ def check_copy(
             break
 
 
+def check_same_contents(source: Log, target: Log, is_compacted: bool) -> Iterator[Anomaly]:
+    """read_committed consumers get the same from both logs. Each cluster deletes and compacts at its own pace."""
+    start = max(source.start, target.start)
+    there, here = ([entry for entry in log.entries if entry.is_visible and entry.offset >= start] for log in (source, target))
+    ids = [{entry.offset: entry.id for entry in entries} for entries in (there, here)]
+    for offset in sorted(ids[0].keys() & ids[1].keys() if is_compacted else ids[0].keys() | ids[1].keys()):
+        if ids[0].get(offset) != ids[1].get(offset):
+            yield "different", f"offset {offset} has record {ids[0].get(offset)} in the source, and {ids[1].get(offset)} in the target"
+            return
+    last = [{entry.key: None if entry.value is None else entry.id for entry in entries} for entries in (there, here)]
+    for key in dict.fromkeys([*last[0], *last[1]]):
+        if last[0].get(key) != last[1].get(key):
+            yield "different", f"key {key!r} has record {last[0].get(key)} in the source, and {last[1].get(key)} in the target"
+
+
 def _lost(there: dict[int, int], here: dict[int, int], writes: list[Write], relation: Relation) -> Iterator[Anomaly]:
     """The source's acknowledgements. The ledger has those of the target."""
     for write in writes:
@@ -91,6 +106,28 @@ def _repeated(side: str, log: dict[int, int], writes: list[Write], refusing: lis
         # The leader may append one copy before it learns that its follower is gone.
         elif write.acks == ACKS_ALL and any(sum(at in each for at in offsets) > 1 for each in refusing):
             yield "repeated", f"{what} with acks=all. The source appended them below its minimum ISR"
+
+
+@dataclasses.dataclass(frozen=True)
+class Count:
+    """The state of an application: the number of records before an offset."""
+
+    records: int = 0
+    end: int = 0
+
+    def encode(self) -> bytes:
+        return b"%d %d " % (self.records, self.end)
+
+    @staticmethod
+    def last_of(changelog: Log) -> "Count":
+        return Count(*map(int, (changelog.entries[-1].value or b"").split()[:2])) if changelog.entries else Count()
+
+
+def check_count(count: Count, offsets: Iterable[int], processed_end: int) -> Iterator[Anomaly]:
+    """The application has processed the records before `processed_end`, or more."""
+    end = max(count.end, processed_end)
+    if count.records != (expected := sum(offset < end for offset in offsets)):
+        yield "wrong-state", f"the application has counted {count.records} of the {expected} records before offset {end}"
 
 
 def check_stays(stays: list[Stay]) -> Iterator[Anomaly]:

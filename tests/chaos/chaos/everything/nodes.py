@@ -4,7 +4,7 @@ import functools
 
 from chaos.cluster import ScenarioFailed
 from chaos.everything.client import LEADER_NOT_AVAILABLE, Client, Refused
-from harness.nodes import NodeProcesses
+from harness.nodes import Node, NodeProcesses
 
 BROKERS = [("broker", n) for n in range(3)]
 GATEWAY = ("gateway", 0)
@@ -14,6 +14,10 @@ DEADLINE_S = 90
 
 class Nodes(NodeProcesses):
     failure = ScenarioFailed
+    all_gateways = [GATEWAY]
+
+    def gateway_address(self, node: Node) -> str:
+        return self.bootstrap
 
     @functools.cached_property
     def client(self) -> Client:

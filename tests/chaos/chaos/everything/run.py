@@ -57,6 +57,10 @@ class Run:
         self.librdkafka_access: dict[str, object] = {"bootstrap.servers": nodes.bootstrap}
         self.java_access = dict(self.librdkafka_access)
         self.ledger = Ledger()
+        # Also that of the workloads that begin in the source of a mirror.
+        self.ledgers = [self.ledger]
+        # Keeps the names of these workloads' shared topics and transactional ids apart from the others.
+        self.name_prefix = ""
         self.violations: defaultdict[str, list[str]] = defaultdict(list)
         self.figures: Counter[str] = Counter()
         # What the check of the live cluster has read after the clients stopped.
@@ -213,11 +217,15 @@ class Run:
     def read(self, nodes: Nodes, name: str, partitions: int) -> dict[int, Log]:
         return {n: self.retry(f"read {name}-{n}", lambda: nodes.client.read(name, n)) for n in range(partitions)}
 
+    def existing_topics(self) -> list[Topic]:
+        topics = [topic for ledger in self.ledgers for topic in ledger.topics + ledger.internal_topics]
+        return [topic for topic in topics if time.time() in topic.exists]
+
     def wait_in_sync(self, seconds: float = DEADLINE_S) -> None:
         """Waits until all replicas of the ledger's topics and of the internal topics are in sync."""
 
         def is_in_sync() -> bool:
-            names = {topic.name for topic in self.ledger.topics + self.ledger.internal_topics if time.time() in topic.exists}
+            names = {topic.name for topic in self.existing_topics()}
             behind = {
                 key: placement for key, placement in self.client.placements().items()
                 if (key[0] in names or key[0].startswith("__"))
@@ -269,6 +277,9 @@ class Workload(Plugin):
 
     def steady_begins(self) -> None:
         """Does work whose cost the checks measure."""
+
+    def finish(self) -> None:
+        """Ends the clients that write in response to other clients. Those have stopped, and the logs are read next."""
 
     def check(self) -> None:
         """Checks what only this workload knows. The clients that end with `run.stopping` have ended."""

@@ -142,6 +142,7 @@ def run_phases(run: Run) -> None:
     time.sleep(max(run.options.seconds / 4, 4))
     call(checks, "steady_ends")
     run.end(run.stopping)
+    call(workloads, "finish")
     run.log("the clients have stopped")
     call(checks, "clients_stopped")
     call(workloads, "check")

@@ -21,7 +21,18 @@ from chaos.everything.log_checker import (
     check_offset,
     check_spread,
 )
-from chaos.everything.mirror_checker import SOURCE, TARGET, Relation, Stay, Write, check_copy, check_stays
+from chaos.everything.mirror_checker import (
+    SOURCE,
+    TARGET,
+    Count,
+    Relation,
+    Stay,
+    Write,
+    check_copy,
+    check_count,
+    check_same_contents,
+    check_stays,
+)
 from chaos.everything.schema_checker import Deletion, Read, Registration, SchemaHistory, Version
 from chaos.everything.segment_files import StoredBatch, check_copies
 from chaos.everything.settings_checker import check_expiry, check_min_in_sync, check_reported
@@ -177,6 +188,7 @@ COMPACTED = {"may_be_compacted": True}
 OUTDATED = {"is_outdated": True, "backed_up_at": 15}
 UNDECIDED = {"has_outdated_coordinator": True, "transaction": COMMITTED}
 TOMBSTONE = {"size": None}
+OLD, ABORTED = Entry(0, 0, b"0", b"v"), Entry(0, 0, b"0", b"v", is_visible=False)
 BATCH = wire.batch([b"value"])
 
 CASES = [
@@ -258,6 +270,13 @@ CASES = [
     ("repeated", copy([0, 1], [0, 1], attempts=0, offset=None), copy([0], [0], attempts=0, offset=None)),
     ("repeated", copy([0, 1, 1], [0, 1, 1], refusing=range(1, 3), attempts=2),
      copy([0, 1, 1], [0, 1, 1], refusing=range(1, 3), attempts=2, acks=1)),
+    ("different", check_same_contents(log_of([0, 1]), Log(0, 2, [OLD]), False), check_same_contents(log_of([0]), Log(1, 1, []), False)),
+    ("different", check_same_contents(Log(0, 2, []), Log(0, 2, [OLD]), True),
+     check_same_contents(Log(0, 2, []), Log(0, 2, [OLD, Entry(1, 1, OLD.key, None)]), True)),
+    ("different", check_same_contents(Log(0, 1, [ABORTED]), Log(0, 1, [OLD]), True),
+     check_same_contents(Log(0, 1, [ABORTED]), Log(0, 1, []), False)),
+    ("wrong-state", check_count(Count(1, 2), range(3), 2), check_count(Count(2, 2), range(3), 1)),
+    ("wrong-state", check_count(Count(2, 2), range(3), 3), check_count(Count(), range(3), 0)),
     ("both-sides", moved(4, AFTER), moved(5, AFTER)),
     ("both-sides", moved(4, BEFORE, may_repeat=True), moved(4, AFTER, may_repeat=True)),
     ("starved", check_fairness(polls(*range(99)) + polls(0, partition=1)), check_fairness(polls(0, partition=1) + polls(*range(99)))),

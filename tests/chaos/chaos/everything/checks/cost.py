@@ -8,6 +8,7 @@ import pathlib
 import time
 from collections.abc import Iterator
 
+from chaos.everything.ledger import Record
 from chaos.everything.log_checker import Anomaly
 from chaos.everything.nodes import BROKERS
 from chaos.everything.run import BUCKET, Check
@@ -102,14 +103,13 @@ class Cost(Check):
     def work(self, since: float) -> Work:
         run, seconds = self.run, time.time() - since
         # Records of the last seconds before may still have been on their way. A mirror may be further behind.
-        records = list(run.ledger.records.values())
-        records = [record for record in records if record.sent_at > since - 3 or record.topic.is_mirrored]
+        records = [record for record in self.records() if record.sent_at > since - 3 or record.topic.is_mirrored]
         commits = sum(commit.sent_at > since - 3 for commits in list(run.ledger.commits.values()) for commit in commits)
         transactions = len({record.transaction for record in records})
         produced = sum((record.size or 0) + RECORD_OVERHEAD for record in records)
         produced += transactions * TRANSACTION_BYTES + commits * COMMIT_BYTES
-        produced += sum(sent_at > since - 3 for sent_at in list(run.ledger.schema_changes)) * SCHEMA_CHANGE_BYTES
-        topics = [topic for topic in run.ledger.topics + run.ledger.internal_topics if time.time() in topic.exists]
+        produced += sum(sent_at > since - 3 for sent_at in self.schema_changes()) * SCHEMA_CHANGE_BYTES
+        topics = run.existing_topics()
         segments = sum(topic.partitions * (2 + seconds * 1000 / int(topic.config["segment.ms"])) for topic in topics)
         compacted = [topic for topic in topics if topic.may_be_compacted]
         size = self.compacted_bytes({topic.name for topic in compacted})
@@ -125,13 +125,18 @@ class Cost(Check):
         work.copied_bytes = rounds * size
         return work
 
+    def records(self) -> list[Record]:
+        return [record for ledger in self.run.ledgers for record in list(ledger.records.values())]
+
+    def schema_changes(self) -> list[float]:
+        return [sent_at for ledger in self.run.ledgers for sent_at in list(ledger.schema_changes)]
+
     def compacted_bytes(self, names: set[str]) -> int:
         """An upper bound for the size of these topics and of the internal ones."""
-        ledger = self.run.ledger
-        records = list(ledger.records.values())
+        ledger, records = self.run.ledger, self.records()
         size = sum((record.size or 0) + RECORD_OVERHEAD for record in records if record.topic.name in names)
         size += len({record.transaction for record in records}) * TRANSACTION_BYTES
-        size += len(ledger.schema_changes) * SCHEMA_CHANGE_BYTES
+        size += len(self.schema_changes()) * SCHEMA_CHANGE_BYTES
         return size + sum(map(len, list(ledger.commits.values()))) * COMMIT_BYTES
 
     def check_processes(self) -> None:

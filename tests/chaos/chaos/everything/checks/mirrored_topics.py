@@ -4,9 +4,8 @@ import contextlib
 from collections.abc import Iterator
 
 from chaos.cluster import ScenarioFailed, wait_for
-from chaos.everything.ledger import NEVER, Topic
 from chaos.everything.log_checker import Anomaly
-from chaos.everything.mirror_checker import TARGET, Relation, check_copy
+from chaos.everything.mirror_checker import TARGET, Relation, check_copy, check_same_contents
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Check
 from chaos.everything.workloads.mirror import Mirror
@@ -50,20 +49,19 @@ class MirroredTopics(Check):
             for partition, target in run.read(run.nodes, topic.name, topic.partitions).items():
                 key = (topic.name, partition)
                 source = run.retry(f"read {key} in the source", lambda: mirror.source.leader(*key).read(*key))
-                for kind, text in check_copy(source, target, mirror.writes[key], self.relation(topic), mirror.refusing[key]):
+                relation, found = mirror.relation_of(topic), iter(())
+                if topic in run.ledger.topics and not topic.may_be_compacted:
+                    found = check_copy(source, target, mirror.writes[key], relation, mirror.refusing[key])
+                elif relation is Relation.SAME:
+                    found = check_same_contents(source, target, topic.may_be_compacted)
+                for kind, text in found:
                     yield kind, f"{topic.name}-{partition}: {text}"
-
-    def relation(self, topic: Topic) -> Relation:
-        return self.mirror.relation if topic in self.mirror.topics else Relation.SAME
 
     def has_caught_up(self) -> bool:
         mirror, states = self.mirror, self.mirror.states()
-        is_promoted = any(period.end == NEVER for period in mirror.switched)
         for topic in mirror.all_topics():
-            if states[topic.name] != ("PROMOTED" if is_promoted and topic in mirror.topics else "MIRRORING"):
+            if states[topic.name] != ("PROMOTED" if mirror.is_switched() and topic.name in mirror.switching() else "MIRRORING"):
                 raise RuntimeError(f"{topic.name} is {states[topic.name]}")
-            for key in ((topic.name, partition) for partition in range(topic.partitions)):
-                ends = [cluster.leader(*key).offset(*key) for cluster in (mirror.source, self.run.nodes)]
-                if self.relation(topic) is Relation.SAME and ends[0] != ends[1]:
-                    raise RuntimeError(f"{key} ends at {ends[0]} in the source, and at {ends[1]} in the target")
+            if mirror.relation_of(topic) is Relation.SAME:
+                mirror.has_same_ends(topic)
         return True

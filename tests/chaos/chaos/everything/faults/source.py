@@ -1,15 +1,51 @@
-"""Brokers of a mirror's source that stop or hang. It has two, so each fault takes it below its minimum ISR."""
+"""A mirror's source that is out of reach, and its brokers that stop or hang. It has two, so the loss of one takes it below
+its minimum ISR."""
 
+import pathlib
 import signal
+import socket
 import time
 
 from chaos.cluster import wait_for
 from chaos.everything.mirror_checker import SOURCE
-from chaos.everything.nodes import DEADLINE_S
+from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import Fault
-from chaos.everything.workloads.mirror import Mirror
+from chaos.everything.workloads.mirror import NAME, Mirror
 from chaos.everything.workloads.mirror_producers import PlainWriter
 from harness.nodes import Node
+
+
+class UnreachableSource(Fault):
+    """Some brokers of the target have a wrong address of the source, often for longer than tombstones and records are kept."""
+
+    name, needs, lane, probability = "source-unreachable", ("mirror",), "mirror", 0.5
+
+    def configure(self) -> None:
+        self.source = self.run.workload(Mirror).source
+        # It reserves the port, and never listens.
+        closed = self.run.cleanups.enter_context(socket.socket())
+        closed.bind(("127.0.0.1", 0))
+        self.wrong_address = f"127.0.0.1:{closed.getsockname()[1]}"
+        for node in BROKERS:
+            self.folder(node).mkdir()
+            self.point(node, self.source.bootstrap)
+        self.run.nodes.own_settings.append(lambda node: {"strom.mirror.config.dir": self.folder(node)} if node in BROKERS else {})
+
+    def folder(self, node: Node) -> pathlib.Path:
+        return self.source.dir / f"mirrors-{node[1]}"
+
+    def point(self, node: Node, address: str) -> None:
+        (new := self.folder(node) / "new").write_text(f"bootstrap.servers={address}\n")
+        new.replace(self.folder(node) / f"{NAME}.properties")
+
+    def inject(self) -> None:
+        nodes, seconds = self.rng.sample(BROKERS, self.rng.choice([1, 1, 2, 3])), self.rng.choice([5, 9, 13])
+        self.run.log(f"the brokers {sorted(n for _, n in nodes)} cannot reach the source for {seconds} s")
+        for node in nodes:
+            self.point(node, self.wrong_address)
+        time.sleep(seconds)
+        for node in nodes:
+            self.point(node, self.source.bootstrap)
 
 
 class SourceFault(Fault):

@@ -3,17 +3,18 @@
 import contextlib
 import threading
 import time
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from chaos.cluster import ScenarioFailed, wait_for
 from chaos.everything.blocking_calls import call_or_abandon
-from chaos.everything.ledger import NEVER
+from chaos.everything.ledger import NEVER, Topic
 from chaos.everything.mirror_checker import SOURCE, TARGET, Stay, check_stays
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Workload
 from chaos.everything.workloads.groups import CALL_SECONDS, RESTART_AFTER_S
-from chaos.everything.workloads.mirror import GROUP, SESSION_MS, SOURCE_SETTINGS, Mirror
+from chaos.everything.workloads.mirror import GROUP, SESSION_MS, SOURCE_SETTINGS, Application, Mirror
 
 # A session outlasts each fault of the source. Otherwise, the group would seem to have left it.
 PROTOCOLS = [
@@ -25,32 +26,42 @@ PROTOCOLS = [
 class Instance:
     """A process of the application, with one consumer."""
 
+    group = GROUP
+
     def __init__(self, mirror: Mirror, protocol: dict[str, object], stay: Stay) -> None:
         self.mirror, self.stay, self.has_joined = mirror, stay, False
         self.leaving = threading.Event()
         self.consumer = Consumer(mirror.client_config(stay.side) | protocol | {
-            "group.id": GROUP, "enable.auto.commit": False, "auto.offset.reset": "earliest",
+            "group.id": self.group, "enable.auto.commit": False, "auto.offset.reset": "earliest",
             "max.poll.interval.ms": CALL_SECONDS * 1000,
         })
         mirror.run.spawn("mirror-group", self.consume, self.leaving)
 
+    def topics(self) -> list[Topic]:
+        return self.mirror.topics
+
     def consume(self) -> None:
         positions: dict[tuple[str, int], int] = {}
-        self.consumer.subscribe([topic.name for topic in self.mirror.topics])
+        self.consumer.subscribe([topic.name for topic in self.topics()])
         # An instance that hangs in a call is replaced like one that has stopped fetching.
         with contextlib.suppress(TimeoutError):
             while not (self.leaving.is_set() or self.mirror.run.nodes.is_destroyed):
-                for message in self.consumer.consume(1000, 0.5):
-                    if not message.error():
-                        key, record_id = (message.topic(), message.partition()), int(dict(message.headers())["id"])
-                        self.stay.received.setdefault((*key, message.offset(), record_id), time.time())
-                        positions[key] = message.offset() + 1
+                messages = [message for message in self.consumer.consume(1000, 0.5) if not message.error()]
+                received_at = time.time()
+                self.process(messages)
+                for message in messages:
+                    key, record_id = (message.topic(), message.partition()), int(dict(message.headers())["id"])
+                    self.stay.received.setdefault((*key, message.offset(), record_id), received_at)
+                    positions[key] = message.offset() + 1
                 self.has_joined |= bool(self.consumer.assignment())
                 if positions and self.commit(positions):
                     self.stay.committed |= positions
                     positions = {}
             self.stay.left_at = time.time()
             call_or_abandon(self.consumer.close, CALL_SECONDS)
+
+    def process(self, messages: list[Any]) -> None:
+        """Returns once the offsets of these records may be committed."""
 
     def commit(self, positions: dict[tuple[str, int], int]) -> bool:
         offsets = [TopicPartition(*key, at) for key, at in positions.items()]
@@ -60,8 +71,9 @@ class Instance:
             return False
         return all(answer.error is None for answer in answers)
 
-    def wait_until_joined(self) -> None:
-        self.mirror.wait(f"the group begins in the {self.stay.side}", lambda: self.has_joined)
+    def wait_until_joined(self, unless: threading.Event | None = None) -> None:
+        what = f"the group {self.group} begins in the {self.stay.side}"
+        self.mirror.wait(what, lambda: self.has_joined or (unless and unless.is_set()))
 
     def stop(self) -> None:
         self.mirror.run.end(self.leaving)
@@ -70,6 +82,7 @@ class Instance:
 
 class MovingGroup(Workload):
     name, needs, probability = "mirror-group", ("mirror",), 0.75
+    instance_type = Instance
 
     def configure(self) -> None:
         group_settings = {key: value for key, value in SOURCE_SETTINGS.items() if key.startswith("group.")}
@@ -77,25 +90,30 @@ class MovingGroup(Workload):
 
     def prepare(self) -> None:
         """The group uses the source from the beginning, until `move` ends."""
-        self.run.workload(Mirror).group.busy.acquire()
+        self.mirror = self.run.workload(Mirror)
+        self.application = self.new_application()
+        self.application.busy.acquire()
+
+    def new_application(self) -> Application:
+        return self.mirror.group
 
     def start(self) -> None:
-        self.mirror, self.protocol = self.run.workload(Mirror), self.rng.choice(PROTOCOLS)
+        self.protocol = self.rng.choice(PROTOCOLS)
         self.stays: list[Stay] = []
         self.instance = self.begin(Stay(SOURCE))
         self.instance.wait_until_joined()
         self.run.spawn(self.name, self.travel, self.run.calm)
 
     def begin(self, stay: Stay) -> Instance:
-        self.run.log(f"the group starts an instance in the {stay.side}")
+        self.run.log(f"the group {self.instance_type.group} starts an instance in the {stay.side}")
         self.stays.append(stay)
-        return Instance(self.mirror, self.protocol, stay)
+        return self.instance_type(self.mirror, self.protocol, stay)
 
     def restart(self, instance: Instance, seconds: float) -> Instance:
         instance.stop()
         instance.stay.left_at = NEVER
         time.sleep(seconds)
-        return Instance(self.mirror, self.protocol, instance.stay)
+        return self.instance_type(self.mirror, self.protocol, instance.stay)
 
     def work(self) -> None:
         self.run.calm.wait(self.rng.uniform(1.0, 3.0))
@@ -103,7 +121,8 @@ class MovingGroup(Workload):
     def travel(self) -> None:
         self.move()
         while self.mirror.forwards and not self.run.calm.is_set():
-            self.instance.wait_until_joined()
+            # The group may wait for a backlog, which is throttled until the faults have ended.
+            self.instance.wait_until_joined(unless=self.run.calm)
             self.work()
             if not self.run.calm.is_set():
                 self.visit_source()
@@ -115,12 +134,12 @@ class MovingGroup(Workload):
             self.work()
             self.instance = self.begin(Stay(TARGET))
             self.work()
-            while mirror.is_standby and not (mirror.group.is_stopped or self.run.calm.is_set()):
+            while mirror.is_standby and not (self.application.is_stopped or self.run.calm.is_set()):
                 old = self.restart(old, self.rng.uniform(0.5, 3.0))
                 self.work()
             old.stop()
         finally:
-            mirror.group.busy.release()
+            self.application.busy.release()
 
     def visit_source(self) -> None:
         """Goes back as the guide says. If the source does not answer later, the target uses its own offsets."""
@@ -128,13 +147,13 @@ class MovingGroup(Workload):
 
         def has_offsets() -> bool:
             coordinator = mirror.source.leader("__consumer_offsets", 0)
-            return all(coordinator.committed(GROUP, *key) >= offset for key, offset in committed.items())
+            return all(coordinator.committed(self.instance.group, *key) >= offset for key, offset in committed.items())
 
         self.instance.stop()
         with self.run.reporting(f"progress.{self.name}"):
-            mirror.wait("the group's offsets reach the source", lambda: mirror.group.is_stopped or has_offsets())
-            with mirror.group.busy:
-                if not mirror.group.is_stopped:
+            mirror.wait("the group's offsets reach the source", lambda: self.application.is_stopped or has_offsets())
+            with self.application.busy:
+                if not self.application.is_stopped:
                     self.work_in_source()
         self.instance = self.begin(Stay(TARGET, may_repeat=True))
 
@@ -156,14 +175,14 @@ class MovingGroup(Workload):
             if mirror.is_standby:
                 first.left_at = mirror.switched[0].start if mirror.switched else NEVER
             self.stays[1].may_repeat = "mirror-failover" in self.run.features
-            self.run.figures["group_moves"] = sum(bool(stay.received) for stay in self.stays[1:])
+            self.run.figures["group_moves"] += sum(bool(stay.received) for stay in self.stays[1:])
             for kind, text in check_stays(self.stays):
                 self.run.violation(f"mirror.{kind}", text)
 
     def catch_up(self) -> None:
         """The group has processed each record of the target, in one of the clusters."""
         run, missing = self.run, set()
-        for topic in self.mirror.topics:
+        for topic in self.instance.topics():
             for partition, log in run.read(run.nodes, topic.name, topic.partitions).items():
                 missing |= {(topic.name, partition, entry.offset, entry.id) for entry in log.entries}
 

@@ -3,9 +3,11 @@
 import time
 
 from chaos.everything.ledger import Period
-from chaos.everything.mirror_checker import Relation
+from chaos.everything.mirror_checker import SOURCE, TARGET, Relation
+from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Workload
-from chaos.everything.workloads.mirror import Mirror
+from chaos.everything.workloads.mirror import PROMOTION_DEADLINE_S, SCHEMAS, Mirror
+from chaos.everything.workloads.mirror_any_topic import AnyTopic
 
 
 class Switches(Workload):
@@ -24,7 +26,8 @@ class Switches(Workload):
     def switch(self, verb: str, *options: str) -> None:
         """Repeats the command until all partitions have switched."""
         mirror = self.mirror
-        topics = ",".join(topic.name for topic in mirror.topics)
+        # The registry's topic has its own command.
+        topics = ",".join(name for name in mirror.switching() if name != SCHEMAS)
 
         def has_switched() -> bool:
             mirror.states()
@@ -32,7 +35,7 @@ class Switches(Workload):
             return True
 
         self.run.log(f"mirror: {verb}")
-        mirror.wait(f"strom mirror {verb} ends", has_switched)
+        mirror.wait(f"strom mirror {verb} ends", has_switched, DEADLINE_S if verb != "promote" or mirror.force else PROMOTION_DEADLINE_S)
         self.run.log(f"mirror: {verb} has ended")
         self.run.figures["switches"] += 1
 
@@ -41,6 +44,7 @@ class Promotion(Switches):
     name, probability = "mirror-promotion", 0.65
 
     def operate(self) -> None:
+        self.guests = [workload for workload in self.run.workloads if isinstance(workload, AnyTopic)]
         self.pause()
         self.promote()
         while "mirror-reverts" in self.run.features:
@@ -53,6 +57,18 @@ class Promotion(Switches):
 
     def promote(self) -> None:
         mirror = self.mirror
+        with mirror.operating:
+            self.stop_source_clients()
+            mirror.switched.append(Period())
+            self.switch("promote", *mirror.force)
+            mirror.accepts_writes, mirror.relation = True, Relation.SAME if mirror.forwards else Relation.PROMOTED
+            for guest in self.guests:
+                guest.arrive(TARGET)
+
+    def stop_source_clients(self) -> None:
+        mirror = self.mirror
+        for guest in self.guests:
+            guest.leave()
         if not mirror.forwards:
             mirror.group.stop()
         # The producers stop one by one. Often, a degraded source is the reason to stop the last one and to promote.
@@ -62,16 +78,23 @@ class Promotion(Switches):
                 mirror.wait("the source is degraded", lambda: self.run.calm.is_set() or 1 in mirror.isr_sizes())
             self.run.calm.wait(self.rng.uniform(0.3, 1.5))
             producer.stop()
-        mirror.switched.append(Period())
-        # The producers have stopped, and --force only saves the minute for which the command would wait for that.
-        self.switch("promote", "--force")
-        mirror.accepts_writes, mirror.relation = True, Relation.SAME if mirror.forwards else Relation.PROMOTED
 
     def revert(self) -> None:
-        self.switch("revert")
-        self.mirror.switched[-1].end = time.time()
-        for producer in self.mirror.producers:
-            producer.is_stopped = False
+        with self.mirror.operating:
+            for guest in self.guests:
+                guest.leave()
+            self.switch("revert")
+            self.mirror.switched[-1].end = time.time()
+            for producer in self.mirror.producers:
+                producer.is_stopped = False
+            for guest in self.guests:
+                guest.arrive(SOURCE)
+
+
+class Unforced(Workload):
+    """The operator repeats `promote` without --force, until the source has been quiet for long enough."""
+
+    name, needs, probability = "mirror-unforced", ("mirror", "mirror-promotion"), 0.2
 
 
 class Reverts(Workload):
@@ -88,7 +111,8 @@ class Failover(Switches):
     def operate(self) -> None:
         mirror = self.mirror
         self.pause()
-        mirror.group.stop()
-        mirror.switched.append(Period())
-        self.switch("failover")
-        mirror.accepts_writes, mirror.relation = True, Relation.FAILED_OVER
+        with mirror.operating:
+            mirror.group.stop()
+            mirror.switched.append(Period())
+            self.switch("failover")
+            mirror.accepts_writes, mirror.relation = True, Relation.FAILED_OVER

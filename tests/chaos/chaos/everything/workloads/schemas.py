@@ -48,12 +48,18 @@ def value_prefix(schema_id: int, text_bytes: int = TEXT_BYTES) -> bytes:
 
 
 class RegistryClients:
-    """Sends requests to the live cluster, and records them in the history."""
+    """Sends requests to the cluster of a run, and records them in the history."""
 
-    def __init__(self, run: Run, gateways: list[Node]) -> None:
-        self.run, self.gateways, self.history = run, gateways, SchemaHistory()
+    # No two schemas have the same number, also in different clusters.
+    _numbers = itertools.count()
+
+    def __init__(self, run: Run) -> None:
+        self.run, self.history = run, SchemaHistory()
         self.schemas: dict[int, Schema] = {}
-        self._numbers = itertools.count()
+
+    @property
+    def gateways(self) -> list[Node]:
+        return self.run.nodes.all_gateways
 
     def client(self, node: Node) -> RegistryClient:
         return RegistryClient(registry_address(self.run.nodes, node))
@@ -161,17 +167,20 @@ class Schemas(Workload):
     name, probability, server_key = "schemas", 0.4, "strom.schema.registry.listener"
 
     def configure(self) -> None:
-        self.gateways = self.run.nodes.all_gateways
-        self.clients = RegistryClients(self.run, self.gateways)
+        self.clients = RegistryClients(self.run)
         self.history = self.clients.history
         # The version of each valid record, by the record's id.
         self.valid: dict[int, Version] = {}
         # What the gateways have listed after the clients stopped.
         self.listed: list[Version] = []
-        self.listen(self.run.nodes, self.gateways)
+        self.listen(self.run.nodes)
 
-    def listen(self, nodes: Nodes, gateways: list[Node]) -> None:
-        listeners = {node: {self.server_key: f"PLAINTEXT://{registry_address(nodes, node)}"} for node in gateways}
+    @property
+    def gateways(self) -> list[Node]:
+        return self.clients.gateways
+
+    def listen(self, nodes: Nodes) -> None:
+        listeners = {node: {self.server_key: f"PLAINTEXT://{registry_address(nodes, node)}"} for node in nodes.all_gateways}
         nodes.own_settings.append(lambda node: listeners.get(node, {}))
 
     def prepare(self) -> None:
@@ -253,7 +262,7 @@ class Schemas(Workload):
         return list(checker.check_versions(self.history, listed, time.time()))
 
     def configure_restored(self, nodes: Nodes) -> None:
-        self.listen(nodes, [GATEWAY])
+        self.listen(nodes)
 
     def check_restored(self, nodes: Nodes, moment: float, leaderless: set[tuple[str, int]]) -> Iterator[Anomaly]:
         run, client = self.run, RegistryClient(registry_address(nodes, GATEWAY))

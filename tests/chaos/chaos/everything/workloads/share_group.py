@@ -43,11 +43,13 @@ class ShareGroup(Workload):
         }
         if "dead-letters" in features:
             topic_config = {"errors.deadletterqueue.group.enable": "true", "retention.ms": "-1"}
-            run.retry("create the dead-letter topic", lambda: run.client.create_topic(DEAD_LETTERS, 1, 3, topic_config))
+            replicas = self.topic.replicas
+            run.retry("create the dead-letter topic", lambda: run.client.create_topic(DEAD_LETTERS, 1, replicas, topic_config))
             config["errors.deadletterqueue.topic.name"] = DEAD_LETTERS
         run.retry("configure the share group", lambda: run.client.configure(GROUP, NAME, config))
 
     def start(self) -> None:
+        self.leaving.clear()
         self.producer = Producer(self.run.client_config() | {
             "enable.idempotence": True, "message.timeout.ms": 0, "batch.num.messages": RECORDS_PER_POLL,
         })

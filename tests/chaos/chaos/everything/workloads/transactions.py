@@ -26,7 +26,7 @@ class Transactions(Workload):
     def start(self) -> None:
         for writer in range(WRITERS if self.run.ledger.shared_partitions() else 0):
             rng = self.run.random(f"writer-{writer}")
-            clients = [TransactionalClient(self.run, f"writer-{writer}-{n}", rng) for n in range(IDS_PER_WRITER)]
+            clients = [TransactionalClient(self.run, f"{self.run.name_prefix}writer-{writer}-{n}", rng) for n in range(IDS_PER_WRITER)]
             self.run.spawn(self.name, lambda clients=clients: self.write(clients), self.run.stopping)
 
     def recovered(self) -> None:
