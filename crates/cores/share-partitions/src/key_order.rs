@@ -20,6 +20,8 @@ pub(crate) struct KeyOrder {
     queues: BTreeMap<u64, Queue>,
     /// Records that may be delivered to any member.
     ready: BTreeSet<Offset>,
+    /// Number of deliveries of records after a member has finished a later record with their key.
+    pub(crate) reordered: u64,
 }
 
 /// The unfinished records with the same key.
@@ -28,6 +30,8 @@ struct Queue {
     held: BTreeSet<Offset>,
     /// Records that no member holds, and whether they are available.
     waiting: BTreeMap<Offset, bool>,
+    /// The highest offset that a member has finished.
+    finished_max: Option<Offset>,
 }
 
 impl Queue {
@@ -38,7 +42,7 @@ impl Queue {
     }
 
     fn change(&mut self, offset: Offset, phase: Phase) {
-        self.held.remove(&offset);
+        let was_held = self.held.remove(&offset);
         self.waiting.remove(&offset);
         match phase {
             Phase::Waiting { available } => {
@@ -47,7 +51,7 @@ impl Queue {
             Phase::Held => {
                 self.held.insert(offset);
             }
-            Phase::Finished => {}
+            Phase::Finished => self.finished_max = self.finished_max.max(was_held.then_some(offset)),
         }
     }
 }
@@ -135,12 +139,35 @@ impl KeyOrder {
         if let Some(ready) = queue.ready() {
             self.ready.remove(&ready);
         }
+        self.reordered += u64::from(phase == Phase::Held && Some(offset) < queue.finished_max);
         queue.change(offset, phase);
         if let Some(ready) = queue.ready() {
             self.ready.insert(ready);
         }
         if queue.held.is_empty() && queue.waiting.is_empty() {
             self.queues.remove(&key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delivery_after_a_later_record_with_its_key_is_counted() {
+        let released = Phase::Waiting { available: true };
+        for (later_key, later, reordered) in
+            [(7, Phase::Finished, 1), (7, released, 0), (8, Phase::Finished, 0)]
+        {
+            let mut keys = KeyOrder::new(0);
+            keys.learn(0, Some(7), true);
+            keys.learn(1, Some(later_key), true);
+            keys.change(0, 1, Phase::Held);
+            keys.change(1, 1, later);
+            keys.change(0, 0, released);
+            keys.change(0, 0, Phase::Held);
+            assert_eq!(keys.reordered, reordered);
         }
     }
 }

@@ -45,6 +45,8 @@ pub struct Progress {
     pub lock_timeouts: u64,
     /// Records that were given up at the delivery limit since the partition was loaded.
     pub delivery_limit_reached: u64,
+    /// Deliveries after a later record with the same key, since the order of keys was switched on or loaded.
+    pub reordered: u64,
 }
 
 impl SharePartition {
@@ -211,6 +213,7 @@ impl SharePartition {
             acquired: counts.acquired,
             lock_timeouts: self.lock_timeouts,
             delivery_limit_reached: self.delivery_limit_reached,
+            reordered: self.window.keys.as_ref().map_or(0, |keys| keys.reordered),
         }
     }
 

@@ -149,6 +149,10 @@ impl ShareGroup {
 }
 
 impl PartitionOwner for ShareGroup {
+    fn group_id(&self) -> &str {
+        &self.id
+    }
+
     fn write_state(self: Arc<Self>, partition: Arc<LedSharePartition>) {
         if self.writes.push(partition) {
             tokio::spawn(write_states(self));

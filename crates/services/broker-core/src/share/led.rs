@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 use strom_locks::{Mutex, MutexGuard};
 use strom_share_partitions::{
     AcknowledgeRequest, AcquireRequest, AcquiredRecords, Config, DeadLetters, Effect, FetchPlan,
-    FetchedBatch, LogOffsets, PartitionState, SessionEnd, SessionId, SharePartition,
+    FetchedBatch, LogOffsets, PartitionState, Progress, SessionEnd, SessionId, SharePartition,
 };
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, RequestId, TopicIdPartition};
-use tracing::error;
+use tracing::{error, info};
 
 use super::batch_reader::ShareBatchReader;
 use super::context::ShareContext;
@@ -22,6 +22,7 @@ pub(super) type PartitionDeadlines = Deadlines<Weak<LedSharePartition>>;
 
 /// What a share partition needs from its group.
 pub(super) trait PartitionOwner: Send + Sync {
+    fn group_id(&self) -> &str;
     /// Writes the partition's state to the coordinator. Called under the partition's lock.
     fn write_state(self: Arc<Self>, partition: Arc<LedSharePartition>);
     /// Called under the partition's lock.
@@ -329,14 +330,30 @@ impl LedSharePartition {
             return None;
         };
         let mut effects = Vec::new();
-        let before = partition.progress().delivery_limit_reached;
+        let before = partition.progress();
         let result = change(partition, self.context.now(), &mut effects);
-        let given_up = partition.progress().delivery_limit_reached - before;
-        self.context.metrics.delivery_limit_reached(given_up);
+        self.report(&before, &partition.progress());
         let due = partition.next_deadline();
         self.carry_out(state, effects);
         self.schedule(state, due);
         Some(result)
+    }
+
+    fn report(&self, before: &Progress, after: &Progress) {
+        let metrics = &self.context.metrics;
+        metrics.delivery_limit_reached(after.delivery_limit_reached - before.delivery_limit_reached);
+        if after.reordered <= before.reordered {
+            return;
+        }
+        metrics.reordered(after.reordered - before.reordered);
+        // The log gets a line each time the number doubles.
+        if after.reordered.checked_ilog2() > before.reordered.checked_ilog2()
+            && let Some(group) = self.group.upgrade()
+        {
+            let (topic, partition, deliveries) =
+                (self.replica.topic(), self.key().partition, after.reordered);
+            info!(group = group.group_id(), %topic, partition, deliveries, "records are out of order, because a consumer has finished later ones with their key");
+        }
     }
 
     fn carry_out(self: &Arc<Self>, state: &mut State, effects: Vec<Effect>) {

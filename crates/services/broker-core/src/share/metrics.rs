@@ -31,7 +31,9 @@ pub struct ShareMetrics {
     acknowledged_records: Family<AcknowledgeType, Gauge>,
     dead_letters_blocked: Family<GroupLabel, Gauge>,
     dead_letters_lost: Counter,
+    dead_letters_too_large: Counter,
     delivery_limit_reached: Counter,
+    reordered_deliveries: Counter,
     load_seconds: Histogram,
 }
 
@@ -43,7 +45,9 @@ impl Default for ShareMetrics {
             acknowledged_records: Family::default(),
             dead_letters_blocked: Family::default(),
             dead_letters_lost: Counter::default(),
+            dead_letters_too_large: Counter::default(),
             delivery_limit_reached: Counter::default(),
+            reordered_deliveries: Counter::default(),
             load_seconds: Histogram::new(exponential_buckets(0.001, 2.0, 14)),
         }
     }
@@ -82,6 +86,16 @@ impl ShareMetrics {
             self.delivery_limit_reached.clone(),
         );
         registry.register(
+            "strom_share_dead_letters_too_large",
+            "Dead letters without a copy, because the record exceeds max.message.bytes of the dead-letter topic",
+            self.dead_letters_too_large.clone(),
+        );
+        registry.register(
+            "strom_share_reordered_deliveries",
+            "Records that share groups with key order have delivered after a later record with the same key",
+            self.reordered_deliveries.clone(),
+        );
+        registry.register(
             "strom_share_partition_load_seconds",
             "Time until a share partition was loaded from its group's coordinator",
             self.load_seconds.clone(),
@@ -118,6 +132,15 @@ impl ShareMetrics {
 
     pub(super) fn delivery_limit_reached(&self, records: u64) {
         self.delivery_limit_reached.inc_by(records);
+    }
+
+    pub(super) fn dead_letters_too_large(&self, count: usize) {
+        self.dead_letters_too_large
+            .inc_by(u64::try_from(count).unwrap_or(0));
+    }
+
+    pub(super) fn reordered(&self, deliveries: u64) {
+        self.reordered_deliveries.inc_by(deliveries);
     }
 
     /// As in Kafka, a type that applies to several records counts once.

@@ -48,6 +48,8 @@ impl LetterContent {
 /// A batch with one record for each of the first letters that fit.
 pub(super) struct LetterBatch {
     source: Arc<Partition>,
+    /// `strom.former.topic.ids` of the source. By these, a cluster that a mirror writes back to recognizes its topic.
+    former_ids: Option<String>,
     group_id: Arc<str>,
     /// The limit before compression. Only a single record may exceed it.
     bytes_max: usize,
@@ -61,12 +63,14 @@ pub(super) struct LetterBatch {
 impl LetterBatch {
     pub(super) fn new(
         source: Arc<Partition>,
+        former_ids: Option<String>,
         group_id: Arc<str>,
         letters: &[DeadLetter],
         bytes_max: usize,
     ) -> Self {
         LetterBatch {
             source,
+            former_ids,
             group_id,
             bytes_max,
             left: letters.iter().copied().collect(),
@@ -226,6 +230,11 @@ impl LetterBatch {
             ("__dlq.strom.topic.id", self.source.key().topic_id.to_string()),
             ("__dlq.strom.record", content.name().to_owned()),
         ];
+        origin.extend(
+            self.former_ids
+                .clone()
+                .map(|ids| ("__dlq.strom.former.topic.ids", ids)),
+        );
         origin.extend(record.map(|record| ("__dlq.strom.timestamp", record.timestamp.to_string())));
         let headers = origin.into_iter().map(|(name, value)| RecordHeader {
             key: Bytes::from_static(name.as_bytes()),

@@ -6,8 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strom_config::FORMER_TOPIC_IDS;
 use strom_locks::Mutex;
-use strom_metadata::Image;
+use strom_metadata::{ConfigResource, Image};
 use strom_share_partitions::{CopyAttempt, CopyOutcome, DeadLetterQueue, DeadLetters};
 use strom_types::TopicIdPartition;
 use tokio::sync::Semaphore;
@@ -138,8 +139,10 @@ async fn copy(
         (true, true) => LetterContent::TooLarge,
         (true, false) => LetterContent::Copied,
     };
+    let mut configs = image.config_map(&ConfigResource::Topic(led.key.topic_id));
     let batch = LetterBatch::new(
         source.clone(),
+        configs.remove(FORMER_TOPIC_IDS),
         group.id().clone(),
         &attempt.letters,
         target.bytes_max,
@@ -147,7 +150,13 @@ async fn copy(
     let built = batch.build(content, &context.limits.remote_reads).await;
     let (batch, count) = built.map_err(CopyError::Read)?;
     match target.write(context, batch).await {
-        Ok(()) => Ok(CopyOutcome::Written(count)),
+        Ok(()) => {
+            if content == LetterContent::TooLarge {
+                warn!(group = %group.id(), topic = %source.topic(), dead_letter_topic = topic.name, "a dead letter has no copy, because the record exceeds max.message.bytes of the dead-letter topic");
+                context.metrics.dead_letters_too_large(count);
+            }
+            Ok(CopyOutcome::Written(count))
+        }
         Err(CopyError::TooLarge) => Ok(CopyOutcome::TooLarge(count)),
         Err(error) => Err(error),
     }

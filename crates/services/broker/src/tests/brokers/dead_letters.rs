@@ -214,6 +214,20 @@ async fn each_record_has_a_dead_letter_whatever_its_size() {
     assert_eq!(header(&letters[2], "__dlq.strom.record"), "copied");
     assert_eq!(header(&letters[2], "__dlq.strom.timestamp"), "1700000000000");
     assert_eq!(header(&letters[3], "__dlq.strom.record"), "too-large");
+    wait_metric(&cluster, "strom_share_dead_letters_too_large_total", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn letters_name_the_ids_that_their_topic_had_in_other_clusters() {
+    let cluster = cluster();
+    let former = TopicId::from_bytes([3; 16]).to_string();
+    cluster.configure(Some("t"), "strom.former.topic.ids", &former);
+    create_topic(&cluster, 2);
+    write_small(&cluster, 1, 1).await;
+    reject(&cluster, 1, 1).await;
+    wait_archived(&cluster, 1).await;
+    let letters = dead_letters(&cluster).concat();
+    assert_eq!(header(&letters[0], "__dlq.strom.former.topic.ids"), former);
 }
 
 #[tokio::test(flavor = "multi_thread")]
