@@ -128,19 +128,43 @@ async fn share_groups_are_shown_and_reset() {
     }
 }
 
+const FAILURE: &str = "Records wait for the dead-letter topic dlq.jobs: the topic does not exist";
+
+fn failing(call: &Call) -> Answer {
+    match call.key {
+        ApiKey::DescribeShareGroupOffsets => {
+            let mut response = offsets();
+            for partition in &mut response.groups[0].topics[0].partitions {
+                partition.error_message = Some(FAILURE.into());
+            }
+            call.reply(&response)
+        }
+        ApiKey::DeleteGroups => call.reply(&DeleteGroupsResponse::default()),
+        _ => answer(call),
+    }
+}
+
+#[tokio::test]
+async fn changes_that_drop_waiting_dead_letters_warn_of_it() {
+    let broker = FakeBroker::start(failing).await;
+    for (line, warnings) in [
+        ("group reset idle --topic orders --to-latest", 1),
+        ("group delete idle --yes", 1),
+        ("group delete-offsets idle --topic orders --yes", 1),
+        ("group delete-offsets idle --topic none --yes --timeout 200ms", 0),
+    ] {
+        let ran = strom(&broker.address, line, "").await;
+        assert_eq!(
+            ran.err.matches("Records wait").count(),
+            warnings,
+            "{line}: {}",
+            ran.err
+        );
+    }
+}
+
 #[tokio::test]
 async fn a_failure_of_the_dead_letter_topic_is_shown_once() {
-    const FAILURE: &str = "Records wait for the dead-letter topic dlq.jobs: the topic does not exist";
-    fn failing(call: &Call) -> Answer {
-        if call.key != ApiKey::DescribeShareGroupOffsets {
-            return answer(call);
-        }
-        let mut response = offsets();
-        for partition in &mut response.groups[0].topics[0].partitions {
-            partition.error_message = Some(FAILURE.into());
-        }
-        call.reply(&response)
-    }
     let broker = FakeBroker::start(failing).await;
     let ran = strom(&broker.address, "group describe workers -o table", "").await;
     assert_eq!(ran.out.matches(FAILURE).count(), 1, "{}{}", ran.out, ran.err);

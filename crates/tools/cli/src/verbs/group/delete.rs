@@ -3,6 +3,7 @@
 use clap::Args;
 use strom_types::ErrorCode;
 
+use super::waiting_letters::warn_of_waiting_letters;
 use crate::args::GroupNames;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
@@ -25,6 +26,11 @@ pub(crate) struct DeleteArgs {
 
 pub(super) async fn run(args: &DeleteArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
     let names = args.groups.list();
+    if args.yes || output.is_attended() {
+        for name in &names {
+            warn_of_waiting_letters(client, name, |_| true, output).await;
+        }
+    }
     output.confirm(
         &format!("to delete, with their offsets: {}", names.join(", ")),
         args.yes,

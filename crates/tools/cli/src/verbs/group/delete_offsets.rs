@@ -2,10 +2,11 @@
 
 use clap::Args;
 
+use super::waiting_letters::warn_of_waiting_letters;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
-use crate::kafka::Client;
 use crate::kafka::admin::share_groups::delete_share_offsets;
+use crate::kafka::{Client, TopicPartition};
 use crate::output::Output;
 
 /// Delete the offsets of a share group without members in some topics
@@ -35,6 +36,10 @@ pub(super) async fn run(args: &DeleteOffsetsArgs, client: &Client, output: &mut 
     let group = args.group.as_deref().or(args.group_flag.as_deref());
     let group = group.unwrap_or_default();
     let topics = args.topics.join(", ");
+    if args.yes || output.is_attended() {
+        let is_changed = |key: &TopicPartition| args.topics.iter().any(|topic| **topic == *key.topic);
+        warn_of_waiting_letters(client, group, is_changed, output).await;
+    }
     output.confirm(
         &format!("to delete the offsets of group {group} in: {topics}"),
         args.yes,

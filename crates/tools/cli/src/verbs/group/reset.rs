@@ -8,6 +8,7 @@ use strom_operations::groups::reset::{
 use strom_operations::partition_names::named;
 use strom_types::{ErrorCode, Offset, quantity};
 
+use super::waiting_letters::warn_of_waiting_letters;
 use crate::args::partition_selection::{Selection, resolve};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
@@ -167,6 +168,9 @@ pub(super) async fn run(args: &ResetArgs, client: &Client, output: &mut Output) 
         executed: false,
         partitions: partitions.collect(),
     };
+    if kind == Some(SHARE) {
+        warn_of_waiting_letters(client, group, |key| after.contains_key(key), output).await;
+    }
     let is_asked = !args.yes && !args.dry_run && output.is_attended();
     if is_asked {
         output.show_as_note(&plan);
