@@ -26,13 +26,19 @@ pub struct ReceivingGroup {
 }
 
 impl ReceivingGroup {
+    /// Any client that may write to the dead-letter topic can name a destination. Only these topics get records.
+    pub(crate) fn reads(&self, topic: &str) -> bool {
+        let first = self.positions.range(TopicPartition::new(topic, 0)..).next();
+        first.is_some_and(|(key, _)| *key.topic == *topic)
+    }
+
     /// Whether the group gets a record that is appended now. Otherwise it may start behind the record.
-    pub(crate) fn gets_new_records(&self, key: &TopicPartition, topic: OriginalTopic) -> bool {
+    pub(crate) fn gets_new_records(&self, key: &TopicPartition, topic: &OriginalTopic) -> bool {
         self.starts_at_earliest || self.start_offset(key, topic).is_some()
     }
 
     /// The offset below which a group with `read_uncommitted` gets the aborted records that the partition has now.
-    pub(crate) fn aborted_end(&self, key: &TopicPartition, topic: OriginalTopic) -> Offset {
+    pub(crate) fn aborted_end(&self, key: &TopicPartition, topic: &OriginalTopic) -> Offset {
         // Compaction removes aborted records, whether the group has read them or not.
         match self.gets_new_records(key, topic) && topic.is_compacted == Some(false) {
             true => Offset::MAX,
@@ -40,15 +46,16 @@ impl ReceivingGroup {
         }
     }
 
-    fn start_offset(&self, key: &TopicPartition, topic: OriginalTopic) -> Option<Offset> {
+    fn start_offset(&self, key: &TopicPartition, topic: &OriginalTopic) -> Option<Offset> {
         let position = self.positions.get(key)?;
-        (position.topic_id == topic.id).then_some(position.start_offset)
+        (position.topic_id == topic.ids.current).then_some(position.start_offset)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::topic_ids::TopicIds;
 
     /// A group at offset 7 of partition 0.
     fn group(starts_at_earliest: bool) -> ReceivingGroup {
@@ -71,13 +78,13 @@ mod tests {
     fn a_group_without_a_start_offset_gets_new_records_only_with_earliest() {
         let topic = OriginalTopic::default();
         let recreated = OriginalTopic {
-            id: Uuid::from_u128(1),
-            ..topic
+            ids: TopicIds::of(1, &[]),
+            ..OriginalTopic::default()
         };
-        assert!(group(false).gets_new_records(&key(0), topic));
-        assert!(!group(false).gets_new_records(&key(1), topic));
-        assert!(!group(false).gets_new_records(&key(0), recreated));
-        assert!(group(true).gets_new_records(&key(0), recreated));
+        assert!(group(false).gets_new_records(&key(0), &topic));
+        assert!(!group(false).gets_new_records(&key(1), &topic));
+        assert!(!group(false).gets_new_records(&key(0), &recreated));
+        assert!(group(true).gets_new_records(&key(0), &recreated));
     }
 
     #[test]
@@ -86,10 +93,10 @@ mod tests {
             is_compacted,
             ..OriginalTopic::default()
         });
-        assert_eq!(group(true).aborted_end(&key(0), unknown), 7);
-        assert_eq!(group(true).aborted_end(&key(0), compacted), 7);
-        assert_eq!(group(true).aborted_end(&key(1), compacted), 0);
-        assert_eq!(group(true).aborted_end(&key(1), topic), Offset::MAX);
-        assert_eq!(group(false).aborted_end(&key(1), topic), 0);
+        assert_eq!(group(true).aborted_end(&key(0), &unknown), 7);
+        assert_eq!(group(true).aborted_end(&key(0), &compacted), 7);
+        assert_eq!(group(true).aborted_end(&key(1), &compacted), 0);
+        assert_eq!(group(true).aborted_end(&key(1), &topic), Offset::MAX);
+        assert_eq!(group(false).aborted_end(&key(1), &topic), 0);
     }
 }

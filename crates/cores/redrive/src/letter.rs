@@ -1,5 +1,8 @@
 //! Parses a dead letter, and decides which record it stands for.
 
+#[cfg(test)]
+mod tests;
+
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -7,10 +10,13 @@ use serde::{Deserialize, Serialize};
 use strom_records::{Codec, Record, RecordHeader};
 use strom_types::{Offset, TopicPartition, validate_topic_name};
 use thiserror::Error;
-use uuid::Uuid;
+
+use crate::topic_ids::{TopicIds, TopicRelation};
 
 /// The first header that a broker adds. Headers before it belong to the record, which may itself be a dead letter.
 const TOPIC_HEADER: &str = "__dlq.errors.topic";
+/// How far a producer's clock may be ahead of the broker's. A failover takes longer.
+const CLOCK_SKEW_MS_MAX: i64 = 1000;
 
 /// Why a dead letter cannot be sent back.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq, Serialize)]
@@ -40,6 +46,12 @@ pub enum Obstacle {
         "the group has no start offset in the original partition; start a consumer, or reset the group's offsets"
     )]
     StartOffsetMissing,
+    #[error("the group has no offsets in the topic that the letter names")]
+    TopicNotRead,
+    #[error("there is no copy, and the original record seems not to have reached this cluster")]
+    RecordNotMirrored,
+    #[error("the original topic refuses the record")]
+    RecordRefused,
 }
 
 /// Whether a letter's record can be among the offsets that its partition has now.
@@ -91,7 +103,7 @@ pub struct Letter {
     pub source: TopicPartition,
     pub offset: Offset,
     /// Missing in the letters of Kafka, and of older versions of Strom.
-    pub(crate) topic_id: Option<Uuid>,
+    pub(crate) topic_ids: Option<TopicIds>,
     timestamp: i64,
     copy: Option<RecordContent>,
 }
@@ -99,6 +111,8 @@ pub struct Letter {
 #[derive(Debug)]
 pub(crate) struct Resolution {
     pub(crate) origin: Origin,
+    /// What runs in other clusters have stored for a letter without a topic id.
+    pub(crate) former_origins: Vec<Origin>,
     /// Whether the record comes from an earlier topic with the same name.
     pub(crate) is_recreated: bool,
     pub(crate) content: Result<RecordContent, Obstacle>,
@@ -122,8 +136,11 @@ impl Letter {
         let topic = text(added, TOPIC_HEADER).filter(|topic| validate_topic_name(topic).is_ok())?;
         let partition: i32 = text(added, "__dlq.errors.partition")?.parse().ok()?;
         let offset: Offset = text(added, "__dlq.errors.offset")?.parse().ok()?;
-        let topic_id = text(added, "__dlq.strom.topic.id").map(Uuid::try_parse);
-        let topic_id = topic_id.transpose().ok()?;
+        let former_ids = text(added, "__dlq.strom.former.topic.ids").unwrap_or_default();
+        let topic_ids = match text(added, "__dlq.strom.topic.id") {
+            Some(id) => Some(TopicIds::parse(id, former_ids)?),
+            None => None,
+        };
         let is_copy = match text(added, "__dlq.strom.record") {
             Some(state) => state == "copied",
             None => content.key.is_some() || content.value.is_some() || !content.headers.is_empty(),
@@ -131,39 +148,61 @@ impl Letter {
         (partition >= 0 && offset >= 0).then(|| Letter {
             source: TopicPartition::new(topic, partition),
             offset,
-            topic_id,
+            topic_ids,
             timestamp,
             copy: is_copy.then_some(content),
         })
     }
 
-    /// Whether the run needs the record at the letter's offset in the topic with this id.
-    pub fn needs_original(&self, current_id: Uuid) -> bool {
+    /// Whether the run needs the record at the letter's offset in this topic.
+    pub fn needs_original(&self, topic: &TopicIds) -> bool {
         // Kafka's copies lack the record's headers.
-        self.topic_id
-            .is_none_or(|id| id == current_id && self.copy.is_none())
+        self.relation(topic)
+            .is_none_or(|relation| relation != TopicRelation::Unrelated && self.copy.is_none())
+    }
+
+    fn relation(&self, topic: &TopicIds) -> Option<TopicRelation> {
+        self.topic_ids.as_ref().map(|ids| ids.relation(topic))
+    }
+
+    /// A mirror may have copied the letter but not its record. After a failover, a newer record gets that offset.
+    fn check_mirrored(&self, original: Result<StoredRecord, Obstacle>) -> Result<StoredRecord, Obstacle> {
+        let newest = self.timestamp.saturating_add(CLOCK_SKEW_MS_MAX);
+        match original {
+            Ok(stored) if stored.record.timestamp > newest => Err(Obstacle::RecordNotMirrored),
+            Err(Obstacle::TopicRecreated) => Err(Obstacle::RecordNotMirrored),
+            original => original,
+        }
     }
 
     /// Chooses between the letter's copy and the record at its offset, which may belong to a newer topic.
-    pub(crate) fn resolve(self, current_id: Uuid, original: Result<StoredRecord, Obstacle>) -> Resolution {
+    pub(crate) fn resolve(self, topic: &TopicIds, original: Result<StoredRecord, Obstacle>) -> Resolution {
+        let relation = self.relation(topic);
+        let original = match relation {
+            Some(TopicRelation::Mirrored) => self.check_mirrored(original),
+            _ => original,
+        };
         let equals_copy = match (&original, &self.copy) {
             (Ok(stored), Some(copy)) => {
                 Some(stored.record.key == copy.key && stored.record.value == copy.value)
             }
             _ => None,
         };
-        let is_recreated = match (self.topic_id, &original) {
-            (Some(id), _) => id != current_id,
+        let is_recreated = match (relation, &original) {
+            (Some(relation), _) => relation == TopicRelation::Unrelated,
             // A record is older than its dead letter. A newer one can be equal, if it is the copy that was sent back.
             (None, Ok(stored)) => stored.record.timestamp > self.timestamp || equals_copy == Some(false),
             (None, Err(obstacle)) => *obstacle == Obstacle::TopicRecreated,
         };
-        let topic_id = match self.topic_id {
-            Some(id) => id.as_u128(),
-            // The earlier topic's id is unknown. It only has to differ from the current one.
-            None if is_recreated => !current_id.as_u128(),
-            None => current_id.as_u128(),
+        // A letter keeps its id in all clusters. After a failover, two ids can have different records at one offset.
+        let (id, former_ids) = match &self.topic_ids {
+            Some(own) => (own.current, &[][..]),
+            None => (topic.current, &topic.former[..]),
         };
+        // The earlier topic's id is unknown. It only has to differ from the current one.
+        let is_unknown = relation.is_none() && is_recreated;
+        let (partition, offset) = (self.source.partition, self.offset);
+        let origin = |id: u128| Origin(if is_unknown { !id } else { id }, partition, offset);
         let content = match (original, self.copy) {
             (Ok(stored), _) if !is_recreated || equals_copy == Some(true) => Ok(RecordContent::from(stored)),
             (_, Some(copy)) => Ok(copy),
@@ -171,7 +210,8 @@ impl Letter {
             (_, None) => Err(Obstacle::TopicRecreated),
         };
         Resolution {
-            origin: Origin(topic_id, self.source.partition, self.offset),
+            origin: origin(id.as_u128()),
+            former_origins: former_ids.iter().map(|id| origin(id.as_u128())).collect(),
             is_recreated,
             content,
         }
@@ -181,140 +221,4 @@ impl Letter {
 fn text<'a>(headers: &'a [RecordHeader], name: &str) -> Option<&'a str> {
     let header = headers.iter().find(|header| header.key == name)?;
     std::str::from_utf8(header.value.as_deref()?).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use strom_records::{Batch, BatchBuilder, MAX_DECOMPRESSED_BYTES, NewRecord};
-
-    use super::*;
-
-    type TextHeader = (&'static str, &'static str);
-
-    const ID: Uuid = Uuid::from_u128(1);
-    const NEW_ID: Uuid = Uuid::from_u128(2);
-    const OWN: &[TextHeader] = &[("trace", "t")];
-    const KAFKA: &[TextHeader] = &[
-        ("__dlq.errors.topic", "jobs"),
-        ("__dlq.errors.partition", "3"),
-        ("__dlq.errors.offset", "7"),
-        ("__dlq.errors.group", "workers"),
-    ];
-    const WITH_ID: TextHeader = ("__dlq.strom.topic.id", "00000000-0000-0000-0000-000000000001");
-    const COPIED: &[TextHeader] = &[WITH_ID, ("__dlq.strom.record", "copied")];
-    const DISABLED: &[TextHeader] = &[WITH_ID, ("__dlq.strom.record", "disabled")];
-
-    fn stored(timestamp: i64, value: Option<&str>, headers: &[TextHeader]) -> StoredRecord {
-        let headers = headers
-            .iter()
-            .map(|(key, value)| (key.as_bytes(), Some(value.as_bytes())));
-        let headers: Vec<_> = headers.collect();
-        let record = NewRecord {
-            timestamp,
-            key: None,
-            value: value.map(str::as_bytes),
-            headers: &headers,
-        };
-        let mut builder = BatchBuilder::new();
-        builder.push(&record).unwrap();
-        let batch = Batch::whole(builder.build().unwrap()).unwrap();
-        StoredRecord {
-            record: batch
-                .records(MAX_DECOMPRESSED_BYTES)
-                .unwrap()
-                .next()
-                .unwrap()
-                .unwrap(),
-            codec: Codec::None,
-        }
-    }
-
-    /// A letter with the timestamp 100.
-    fn letter(value: Option<&str>, headers: &[&[TextHeader]]) -> Letter {
-        Letter::parse(stored(100, value, &headers.concat()), "workers")
-            .unwrap()
-            .unwrap()
-    }
-
-    fn content(value: Option<&str>, headers: &[TextHeader]) -> Result<RecordContent, Obstacle> {
-        Ok(stored(0, value, headers).into())
-    }
-
-    #[test]
-    fn an_offset_behind_the_end_belongs_to_an_earlier_topic() {
-        assert_eq!(check_stored(4, &(5..7)), Err(Obstacle::RecordDeleted));
-        assert_eq!(check_stored(5, &(5..7)), Ok(()));
-        assert_eq!(check_stored(7, &(5..7)), Err(Obstacle::TopicRecreated));
-    }
-
-    #[test]
-    fn only_valid_letters_of_the_group_are_parsed() {
-        assert!(Letter::parse(stored(0, None, KAFKA), "others").is_none());
-        assert!(Letter::parse(stored(0, Some("v"), OWN), "workers").is_none());
-        for (index, wrong) in [(0, "a b"), (1, "-1"), (2, "seven")] {
-            let mut headers = KAFKA.to_vec();
-            headers[index].1 = wrong;
-            let parsed = Letter::parse(stored(0, None, &headers), "workers").unwrap();
-            assert_eq!(parsed.unwrap_err(), Obstacle::InvalidHeaders);
-        }
-    }
-
-    #[test]
-    fn a_copy_keeps_its_own_headers_even_if_they_are_those_of_a_dead_letter() {
-        let own = [&[("__dlq.errors.topic", "other")][..], COPIED].concat();
-        let letter = letter(Some("v"), &[own.as_slice(), KAFKA]);
-        assert_eq!((&*letter.source.topic, letter.topic_id), ("jobs", None));
-        let resolution = letter.resolve(ID, Err(Obstacle::RecordDeleted));
-        assert_eq!(resolution.content, content(Some("v"), &own));
-    }
-
-    #[test]
-    fn an_empty_copy_differs_from_a_missing_one() {
-        assert!(!letter(None, &[KAFKA, COPIED]).needs_original(ID));
-        assert!(letter(None, &[KAFKA, DISABLED]).needs_original(ID));
-        let resolve = |added| letter(None, &[KAFKA, added]).resolve(ID, Err(Obstacle::RecordDeleted));
-        assert_eq!(resolve(COPIED).content, content(None, &[]));
-        assert_eq!(resolve(DISABLED).content, Err(Obstacle::RecordDeleted));
-    }
-
-    #[test]
-    fn all_forms_of_a_letter_have_the_same_origin_and_content() {
-        for letter in [
-            letter(None, &[KAFKA]),
-            letter(Some("v"), &[KAFKA]),
-            letter(None, &[KAFKA, DISABLED]),
-            letter(Some("v"), &[OWN, KAFKA, COPIED]),
-        ] {
-            let original = match letter.needs_original(ID) {
-                true => Ok(stored(100, Some("v"), OWN)),
-                false => Err(Obstacle::RecordDeleted),
-            };
-            let resolution = letter.resolve(ID, original);
-            assert_eq!(resolution.origin, Origin(1, 3, 7));
-            assert_eq!(resolution.content, content(Some("v"), OWN));
-        }
-    }
-
-    #[test]
-    fn a_copy_that_lands_on_its_own_offset_keeps_its_origin() {
-        let origin = |original| letter(Some("v"), &[KAFKA]).resolve(NEW_ID, original).origin;
-        assert_eq!(
-            origin(Err(Obstacle::TopicRecreated)),
-            origin(Ok(stored(101, Some("v"), &[])))
-        );
-    }
-
-    #[test]
-    fn a_record_of_a_newer_topic_is_never_sent() {
-        for (letter, expected) in [
-            (letter(None, &[KAFKA]), Err(Obstacle::TopicRecreated)),
-            (letter(None, &[KAFKA, DISABLED]), Err(Obstacle::TopicRecreated)),
-            (letter(Some("v"), &[KAFKA]), content(Some("v"), &[])),
-            (letter(Some("v"), &[KAFKA, COPIED]), content(Some("v"), &[])),
-        ] {
-            let resolution = letter.resolve(NEW_ID, Ok(stored(101, Some("new"), &[])));
-            assert_ne!(resolution.origin, Origin(2, 3, 7));
-            assert_eq!(resolution.content, expected);
-        }
-    }
 }

@@ -7,6 +7,8 @@
 //! of an aborted transaction. So a step first commits what it is going to write. If it is interrupted, the next run
 //! looks for the records that have arrived, and does not send them again.
 //!
+//! Only a broker knows whether a topic accepts a record. A refused batch is split until the record is found.
+//!
 //! `crates/tools/operations/src/redrive.rs` reads the topics and commits the transactions.
 
 mod group;
@@ -16,6 +18,7 @@ mod progress;
 mod report;
 mod run;
 mod step;
+mod topic_ids;
 
 pub use group::{GroupPosition, ReceivingGroup};
 pub use letter::{Letter, Obstacle, Origin, StoredRecord, check_stored};
@@ -24,3 +27,4 @@ pub use progress::{Checkpoint, LetterPositions, PendingWrite, RedriveProgress};
 pub use report::{LetterOffset, RedriveReport, TopicReport, UnsendableLetters};
 pub use run::{RedriveOptions, Run};
 pub use step::Step;
+pub use topic_ids::TopicIds;

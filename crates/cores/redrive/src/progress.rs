@@ -4,13 +4,14 @@
 //! latest records are remembered in a ring of pages. A checkpoint contains only the current page.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Not, Range};
 
 use serde::{Deserialize, Serialize};
 use strom_records::BatchHeader;
-use strom_types::Offset;
+use strom_types::{Offset, WallMs};
 
 use crate::letter::Origin;
+use crate::topic_ids::{TopicIds, TopicRelation};
 
 /// The size of the ring. It must not change, because slots are part of the stored keys.
 const PAGES: u64 = 250;
@@ -24,9 +25,12 @@ pub type LetterPositions = BTreeMap<i32, Offset>;
 pub struct Checkpoint {
     positions: LetterPositions,
     page: u64,
-    origins: Vec<Origin>,
+    pub(crate) origins: Vec<Origin>,
     /// What the next transaction writes. If this is the last checkpoint, that transaction was not committed.
     pub(crate) pending: Vec<PendingWrite>,
+    /// Whether the group had `read_committed` at that time.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) read_committed: bool,
 }
 
 impl Checkpoint {
@@ -72,6 +76,12 @@ impl PendingWrite {
 pub struct RedriveProgress {
     pub(crate) positions: LetterPositions,
     pub(crate) pending: Vec<PendingWrite>,
+    /// The group's isolation level at the last checkpoint. `None` if there is none.
+    pub(crate) was_read_committed: Option<bool>,
+    /// Whether the last checkpoint may come from another cluster, where other records have arrived.
+    pub(crate) is_foreign: bool,
+    /// The time of the positions, if they come from another cluster.
+    mirrored_at: Option<WallMs>,
     page: u64,
     /// By slot.
     pages: BTreeMap<u64, Vec<Origin>>,
@@ -80,14 +90,35 @@ pub struct RedriveProgress {
 }
 
 impl RedriveProgress {
-    /// Checkpoints must be applied in the order in which they were written.
-    pub fn apply(&mut self, checkpoint: Checkpoint) {
+    /// Checkpoints must be applied in the order in which they were written. `written_for` is the dead-letter topic of
+    /// that time, and `topic` that of today.
+    pub fn apply(&mut self, checkpoint: Checkpoint, time: WallMs, written_for: &TopicIds, topic: &TopicIds) {
+        // Origins name the original records, so they are valid with any dead-letter topic.
         self.open_page(checkpoint.page);
         for origin in checkpoint.origins {
             self.remember(origin);
         }
-        self.positions = checkpoint.positions;
+        let relation = written_for.relation(topic);
+        if relation != TopicRelation::Unrelated {
+            self.positions = checkpoint.positions;
+            self.mirrored_at = (relation == TopicRelation::Mirrored).then_some(time);
+        }
         self.pending = checkpoint.pending;
+        self.was_read_committed = Some(checkpoint.read_committed);
+        self.is_foreign = relation != TopicRelation::Same;
+    }
+
+    /// The time of the positions, if a mirror has copied them. After a failover, they can be ahead of the copied
+    /// letters. So the caller must [`rewind`](Self::rewind) each partition to the first newer letter, or to its end.
+    pub fn mirrored_at(&self) -> Option<WallMs> {
+        self.mirrored_at
+    }
+
+    /// Makes the run read a partition from this offset at the latest.
+    pub fn rewind(&mut self, partition: i32, offset: Offset) {
+        if let Some(position) = self.positions.get_mut(&partition) {
+            *position = offset.min(*position);
+        }
     }
 
     pub(crate) fn checkpoint(&self) -> Checkpoint {
@@ -96,6 +127,7 @@ impl RedriveProgress {
             page: self.page,
             origins: self.current_page().to_vec(),
             pending: Vec::new(),
+            read_committed: false,
         }
     }
 
@@ -106,6 +138,14 @@ impl RedriveProgress {
     pub(crate) fn remember(&mut self, origin: Origin) {
         if self.sent.insert(origin) {
             self.pages.entry(self.page % PAGES).or_default().push(origin);
+        }
+    }
+
+    /// Undoes [`remember`](Self::remember) within the same step.
+    pub(crate) fn forget(&mut self, origin: Origin) {
+        self.sent.remove(&origin);
+        if let Some(page) = self.pages.get_mut(&(self.page % PAGES)) {
+            page.retain(|known| *known != origin);
         }
     }
 
@@ -141,6 +181,11 @@ mod tests {
     use strom_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
     use super::*;
+
+    fn apply(progress: &mut RedriveProgress, checkpoint: Checkpoint) {
+        let topic = TopicIds::default();
+        progress.apply(checkpoint, WallMs(0), &topic, &topic);
+    }
 
     /// The original offsets that a batch at the offsets 20 to 22 stands for. The write has the epoch 2.
     fn written(epoch: i16, base_sequence: i32, record_count: i32, offsets: &Range<Offset>) -> Vec<Offset> {
@@ -194,7 +239,7 @@ mod tests {
         assert!(!progress.was_sent(Origin(1, 0, 1999)) && progress.was_sent(Origin(1, 0, 2000)));
         let mut restored = RedriveProgress::default();
         for checkpoint in compacted {
-            restored.apply(checkpoint);
+            apply(&mut restored, checkpoint);
         }
         assert!(restored.sent == progress.sent);
         assert_eq!((restored.page, restored.positions), (251, progress.positions));
@@ -210,7 +255,28 @@ mod tests {
         assert_eq!(serde_json::to_string(&checkpoint).unwrap(), stored);
         assert_eq!(checkpoint.slot(), 1);
         let mut progress = RedriveProgress::default();
-        progress.apply(checkpoint);
+        apply(&mut progress, checkpoint);
         assert!(progress.was_sent(Origin(u128::MAX, 3, 7)) && !progress.was_sent(Origin(1, 3, 8)));
+    }
+
+    #[test]
+    fn origins_are_valid_for_any_topic_and_positions_only_for_the_same_letters() {
+        let mut earlier = RedriveProgress::default();
+        earlier.remember(Origin(1, 0, 7));
+        earlier.positions.insert(0, 50);
+        for (topic, position, mirrored_at) in [
+            (TopicIds::of(8, &[]), Some(50), None),
+            (TopicIds::of(9, &[8]), Some(50), Some(WallMs(3))),
+            (TopicIds::of(9, &[]), None, None),
+        ] {
+            let mut progress = RedriveProgress::default();
+            progress.apply(earlier.checkpoint(), WallMs(3), &TopicIds::of(8, &[]), &topic);
+            assert!(progress.was_sent(Origin(1, 0, 7)));
+            progress.rewind(0, 60);
+            assert_eq!(progress.positions.get(&0).copied(), position);
+            assert_eq!(progress.mirrored_at(), mirrored_at);
+            progress.rewind(0, 40);
+            assert_eq!(progress.positions.get(&0).copied(), position.map(|_| 40));
+        }
     }
 }

@@ -25,6 +25,10 @@ pub struct RedriveReport {
     pub other_records: u64,
     /// Number of offsets that were deleted from the dead-letter topic before a run read them.
     pub expired: u64,
+    /// Number of records of an interrupted run that are sent again, although the group may have got them.
+    pub uncertain: u64,
+    /// Whether no progress of an earlier run was found.
+    pub first_run: bool,
     pub unsendable: Vec<UnsendableLetters>,
     /// Sentences about the side effects, and about the letters that need no action.
     pub notes: Vec<String>,
@@ -91,7 +95,18 @@ impl RedriveReport {
         }
     }
 
-    pub(crate) fn add_unsendable(&mut self, reason: Obstacle, letter: LetterOffset) {
+    /// Undoes [`add_record`](Self::add_record).
+    pub(crate) fn remove_record(&mut self, topic: &str, describe: impl FnOnce(&mut TopicReport)) {
+        if let Some(report) = self.topics.iter_mut().find(|known| known.topic == topic) {
+            self.records -= 1;
+            report.records -= 1;
+            describe(report);
+        }
+        self.topics.retain(|known| known.records > 0);
+    }
+
+    /// `refusal` is the broker's error. Only the first one is kept.
+    pub(crate) fn add_unsendable(&mut self, reason: Obstacle, letter: LetterOffset, refusal: Option<&str>) {
         match self.unsendable.iter_mut().find(|known| known.reason == reason) {
             Some(known) => {
                 known.letters += 1;
@@ -100,7 +115,10 @@ impl RedriveReport {
             }
             None => self.unsendable.push(UnsendableLetters {
                 reason,
-                message: reason.to_string(),
+                message: match refusal {
+                    Some(refusal) => format!("{reason} ({refusal})"),
+                    None => reason.to_string(),
+                },
                 letters: 1,
                 examples: vec![letter],
             }),

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::group::ReceivingGroup;
 use crate::letter::{Letter, Obstacle, Origin, StoredRecord};
-use crate::outbox::{OriginalTopic, Outbox};
+use crate::outbox::{OriginalTopic, Outbox, OutgoingRecord};
 use crate::progress::{Checkpoint, LetterPositions, PendingWrite, RedriveProgress};
 use crate::report::{LetterOffset, RedriveReport};
 use crate::step::Step;
@@ -57,13 +57,14 @@ impl Run {
             until: options.until.clone(),
             group,
             topic_ids: BTreeMap::from([(topic.to_owned(), topic_id)]),
-            progress,
             report: RedriveReport {
                 group: options.group.clone(),
                 dead_letter_topic: topic.to_owned(),
                 executed: options.execute,
+                first_run: progress.was_read_committed.is_none(),
                 ..Default::default()
             },
+            progress,
         }
     }
 
@@ -71,29 +72,47 @@ impl Run {
     /// records, and commits a checkpoint before the first step.
     pub fn take_interrupted_writes(&mut self) -> Vec<PendingWrite> {
         let pending = mem::take(&mut self.progress.pending);
-        if self.group.reads_aborted {
-            pending
-        } else {
-            Vec::new()
+        match (self.progress.was_read_committed, self.group.reads_aborted) {
+            (Some(false), true) => return pending,
+            (Some(true), false) => {}
+            // It is unknown with which isolation level the group has passed the records.
+            _ => self.add_uncertain(pending.iter().map(|write| write.origins.len()).sum()),
         }
+        Vec::new()
     }
 
     /// The `stored` offsets at which the group gets records of the write despite the abort.
     pub fn delivered_range(
         &self,
         write: &PendingWrite,
-        topic: OriginalTopic,
+        topic: &OriginalTopic,
         stored: &Range<Offset>,
     ) -> Range<Offset> {
         let key = TopicPartition::new(&write.topic, write.partition);
         stored.start.max(write.from)..stored.end.min(self.group.aborted_end(&key, topic))
     }
 
-    /// Remembers records of an interrupted step that the group gets, so that they are not sent again.
-    pub fn add_delivered(&mut self, origins: Vec<Origin>) {
-        for origin in origins {
+    /// Remembers the records that were found in the [`delivered_range`](Self::delivered_range), so that they are not
+    /// sent again.
+    pub fn add_delivered(
+        &mut self,
+        write: &PendingWrite,
+        topic: &OriginalTopic,
+        stored: &Range<Offset>,
+        found: Vec<Origin>,
+    ) {
+        let key = TopicPartition::new(&write.topic, write.partition);
+        let keeps_all = stored.start <= write.from && self.group.aborted_end(&key, topic) == Offset::MAX;
+        if self.progress.is_foreign || !(keeps_all || stored.end == write.from) {
+            self.add_uncertain(write.origins.len().saturating_sub(found.len()));
+        }
+        for origin in found {
             self.progress.remember(origin);
         }
+    }
+
+    fn add_uncertain(&mut self, records: usize) {
+        self.report.uncertain += u64::try_from(records).unwrap_or(0);
     }
 
     /// Returns which of the `stored` offsets of a partition of the dead-letter topic the run reads.
@@ -113,11 +132,9 @@ impl Run {
     /// `now` is the timestamp of the records. The previous step must have been committed.
     pub fn begin_step(&mut self, now: WallMs) -> Step {
         self.progress.make_room();
-        Step::new(
-            Outbox::new(now.0),
-            self.progress.checkpoint(),
-            self.group.reads_aborted,
-        )
+        let mut before = self.progress.checkpoint();
+        before.read_committed = !self.group.reads_aborted;
+        Step::new(Outbox::new(now.0), before)
     }
 
     /// Counts a read of the dead-letter topic. Returns `false` if the step has no room for it.
@@ -140,7 +157,8 @@ impl Run {
         stored: Option<StoredRecord>,
     ) -> Result<Option<Letter>, Obstacle> {
         let outcome = match stored.map(|stored| Letter::parse(stored, &self.report.group)) {
-            Some(Some(Ok(letter))) => return Ok(Some(letter)),
+            Some(Some(Ok(letter))) if self.group.reads(&letter.source.topic) => return Ok(Some(letter)),
+            Some(Some(Ok(_))) => Err(Obstacle::TopicNotRead),
             Some(Some(Err(obstacle))) => Err(obstacle),
             Some(None) => {
                 self.report.other_records += 1;
@@ -158,12 +176,12 @@ impl Run {
         step: &mut Step,
         at: LetterOffset,
         letter: Letter,
-        topic: Option<OriginalTopic>,
+        topic: Option<&OriginalTopic>,
         original: Option<Result<StoredRecord, Obstacle>>,
     ) -> Result<(), Obstacle> {
         let original = original.unwrap_or(Err(Obstacle::RecordDeleted));
         let outcome = match topic {
-            Some(topic) => self.push(&mut step.outbox, letter, topic, original),
+            Some(topic) => self.push(&mut step.outbox, at, letter, topic, original),
             None => Err(Obstacle::PartitionMissing),
         };
         self.advance(at, outcome)
@@ -172,22 +190,33 @@ impl Run {
     fn push(
         &mut self,
         outbox: &mut Outbox,
+        at: LetterOffset,
         letter: Letter,
-        topic: OriginalTopic,
+        topic: &OriginalTopic,
         original: Result<StoredRecord, Obstacle>,
     ) -> Result<(), Obstacle> {
-        let (key, has_topic_id) = (letter.source.clone(), letter.topic_id.is_some());
-        self.topic_ids.entry(key.topic.to_string()).or_insert(topic.id);
-        let resolution = letter.resolve(topic.id, original);
+        let (key, has_topic_id) = (letter.source.clone(), letter.topic_ids.is_some());
+        self.topic_ids
+            .entry(key.topic.to_string())
+            .or_insert(topic.ids.current);
+        let resolution = letter.resolve(&topic.ids, original);
         let (origin, is_recreated) = (resolution.origin, resolution.is_recreated);
-        if self.progress.was_sent(origin) {
+        let mut origins = resolution.former_origins.into_iter().chain([origin]);
+        if origins.any(|origin| self.progress.was_sent(origin)) {
             self.report.duplicates += 1;
             return Ok(());
         }
         if !self.group.gets_new_records(&key, topic) {
             return Err(Obstacle::StartOffsetMissing);
         }
-        outbox.push(&key, topic, origin, &resolution.content?)?;
+        let record = OutgoingRecord {
+            letter: at,
+            origin,
+            content: resolution.content?,
+            is_recreated,
+            has_topic_id,
+        };
+        outbox.push(&key, topic, record)?;
         self.progress.remember(origin);
         self.report.add_record(&key.topic, |report| {
             report.compacted = topic.is_compacted == Some(true);
@@ -197,11 +226,30 @@ impl Run {
         Ok(())
     }
 
+    /// The topic has refused the step's last batch because of a record, and has written nothing. Returns the record's
+    /// letter if the run must stop. The caller then commits the step's [partial checkpoint](Step::into_partial_checkpoint).
+    pub fn refuse_batch(&mut self, step: &mut Step, refusal: &str) -> Result<(), LetterOffset> {
+        let Some((key, record)) = step.split_batch() else {
+            return Ok(());
+        };
+        if !self.skips_unsendable {
+            return Err(record.letter);
+        }
+        self.progress.forget(record.origin);
+        self.report.remove_record(&key.topic, |report| {
+            report.from_earlier_topic -= u64::from(record.is_recreated);
+            report.without_topic_id -= u64::from(!record.has_topic_id);
+        });
+        self.report
+            .add_unsendable(Obstacle::RecordRefused, record.letter, Some(refusal));
+        Ok(())
+    }
+
     /// Moves behind a letter, unless the run must stop at it.
     fn advance(&mut self, at: LetterOffset, outcome: Result<(), Obstacle>) -> Result<(), Obstacle> {
         match outcome {
             Ok(()) => {}
-            Err(obstacle) if self.skips_unsendable => self.report.add_unsendable(obstacle, at),
+            Err(obstacle) if self.skips_unsendable => self.report.add_unsendable(obstacle, at, None),
             Err(obstacle) => return Err(obstacle),
         }
         self.progress
@@ -218,6 +266,10 @@ impl Run {
     /// Whether the topic was created again during the run.
     pub fn is_replaced(&self, topic: &str, current_id: Uuid) -> bool {
         self.topic_ids.get(topic) != Some(&current_id)
+    }
+
+    pub fn dead_letter_topic(&self) -> &str {
+        &self.report.dead_letter_topic
     }
 
     /// The progress with all letters so far.

@@ -11,10 +11,13 @@ use std::collections::{BTreeMap, VecDeque};
 use futures::future::BoxFuture;
 use strom_kafka_client::admin::configs::{Resource, ResourceKind};
 use strom_kafka_client::admin::share_groups::share_positions;
-use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, stored_range};
+use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, offset_at, stored_range};
 use strom_kafka_client::produce::transactional_producer::TransactionalProducer;
 use strom_kafka_client::{Client, TopicPartition, TopicView};
-use strom_redrive::{GroupPosition, LetterOffset, Obstacle, ReceivingGroup, Run, Step, StoredRecord};
+use strom_redrive::{
+    GroupPosition, LetterOffset, Obstacle, OriginalTopic, ReceivingGroup, RedriveProgress, Run, Step,
+    StoredRecord, TopicIds,
+};
 use strom_types::{ErrorCode, WallMs};
 
 pub use strom_redrive::{LetterPositions, RedriveOptions, RedriveReport, TopicReport};
@@ -35,6 +38,8 @@ pub struct Redrive<'a> {
     readers: VecDeque<RecordReader<'a>>,
     originals: OriginalTopics<'a>,
     progress_topic: ProgressTopic,
+    /// Whether the dead-letter topic is compacted.
+    is_compacted: bool,
     run: Run,
 }
 
@@ -47,8 +52,13 @@ impl<'a> Redrive<'a> {
     ) -> BoxFuture<'a, Result<Self, RedriveError>> {
         Box::pin(async move {
             let (topic, group) = group_settings(client, options).await?;
-            let progress_topic = ProgressTopic::new(&topic, &options.group);
-            let (producer, progress) = if options.execute {
+            let settings = describe(client, &topic.name).await?.unwrap_or_default();
+            let ids = TopicIds {
+                current: topic.id,
+                former: settings.ids.former.clone(),
+            };
+            let progress_topic = ProgressTopic::new(&topic.name, ids, &options.group);
+            let (producer, mut progress) = if options.execute {
                 progress_topic.create(client).await?;
                 let producer =
                     TransactionalProducer::start(client, format!("strom-redrive-{}", options.group)).await?;
@@ -56,16 +66,18 @@ impl<'a> Redrive<'a> {
             } else {
                 (None, progress_topic.peek(client).await?)
             };
+            rewind(client, &topic, &mut progress).await?;
             let mut redrive = Redrive {
                 client,
                 producer,
                 readers: VecDeque::new(),
                 originals: OriginalTopics::new(client),
                 progress_topic,
+                is_compacted: settings.is_compacted == Some(true),
                 run: Run::new(options, &topic.name, topic.id, group, progress),
             };
             redrive.recover(now).await?;
-            redrive.open_partitions(&topic).await?;
+            redrive.open_partitions(&topic, &settings).await?;
             Ok(redrive)
         })
     }
@@ -74,28 +86,30 @@ impl<'a> Redrive<'a> {
     async fn recover(&mut self, now: WallMs) -> Result<(), RedriveError> {
         let pending = self.run.take_interrupted_writes();
         for write in &pending {
-            let origins = self.originals.find_written(write, &self.run).await?;
-            self.run.add_delivered(origins);
+            self.originals.find_written(write, &mut self.run).await?;
         }
         if let Some(producer) = &mut self.producer
             && !pending.is_empty()
         {
             let checkpoint = self.progress_topic.batch(&self.run.checkpoint(), now.0)?;
-            producer.commit(vec![checkpoint]).await?;
+            producer.commit(checkpoint).await?;
         }
         Ok(())
     }
 
-    async fn open_partitions(&mut self, topic: &TopicView) -> Result<(), RedriveError> {
-        let settings = describe(self.client, &topic.name).await?;
-        let limit = settings.map_or(0, |settings| settings.message_bytes_max);
+    async fn open_partitions(
+        &mut self,
+        topic: &TopicView,
+        settings: &OriginalTopic,
+    ) -> Result<(), RedriveError> {
         for &partition in topic.partitions.keys() {
             let key = TopicPartition::new(&topic.name, partition);
             let stored = stored_range(self.client, &key).await?;
             let offsets = self.run.open_partition(partition, &stored);
             if !offsets.is_empty() {
                 let reader = RecordReader::new(self.client, key, offsets, false);
-                self.readers.push_back(reader.message_bytes_max(limit));
+                self.readers
+                    .push_back(reader.message_bytes_max(settings.message_bytes_max));
             }
         }
         Ok(())
@@ -156,11 +170,14 @@ impl<'a> Redrive<'a> {
             other => return Ok(other.map(drop)),
         };
         let topic = self.originals.destination(&letter.source).await?;
-        let original = match topic.is_some_and(|topic| letter.needs_original(topic.id)) {
+        let original = match topic
+            .as_ref()
+            .is_some_and(|topic| letter.needs_original(&topic.ids))
+        {
             true => Some(self.originals.read(&letter.source, letter.offset).await?),
             false => None,
         };
-        Ok(self.run.add_letter(step, at, letter, topic, original))
+        Ok(self.run.add_letter(step, at, letter, topic.as_ref(), original))
     }
 
     /// Commits the records and the new progress.
@@ -175,14 +192,31 @@ impl<'a> Redrive<'a> {
         }
         let at_end: OffsetSpecs = step.partitions().map(|key| (key.clone(), LATEST)).collect();
         let ends = self.client.list_offsets(&at_end, false).await?;
-        while let Some(announcement) = step.announcement(&ends, producer.id(), producer.epoch()) {
-            let checkpoint = self.progress_topic.batch(announcement, now.0)?;
-            producer.commit(vec![checkpoint]).await?;
+        loop {
+            while let Some(announcement) = step.announcement(&ends, producer.id(), producer.epoch()) {
+                let checkpoint = self.progress_topic.batch(announcement, now.0)?;
+                producer.commit(checkpoint).await?;
+            }
+            let Some((key, batch)) = step.next_batch() else {
+                let checkpoint = self.progress_topic.batch(&self.run.checkpoint(), now.0)?;
+                return Ok(producer.commit(checkpoint).await?);
+            };
+            let Err(refusal) = producer.write(&key, batch).await? else {
+                step.accept_batch();
+                continue;
+            };
+            if let Err(letter) = self.run.refuse_batch(&mut step, &refusal.to_string()) {
+                let checkpoint = self
+                    .progress_topic
+                    .batch(&step.into_partial_checkpoint(), now.0)?;
+                producer.commit(checkpoint).await?;
+                return Err(RedriveError::RecordRefused {
+                    partition: TopicPartition::new(self.run.dead_letter_topic(), letter.partition),
+                    offset: letter.offset,
+                    refusal: refusal.to_string(),
+                });
+            }
         }
-        let mut batches = step.into_batches();
-        batches.push(self.progress_topic.batch(&self.run.checkpoint(), now.0)?);
-        producer.commit(batches).await?;
-        Ok(())
     }
 
     /// The report of the steps so far.
@@ -191,9 +225,27 @@ impl<'a> Redrive<'a> {
         if !report.executed && report.records > 0 {
             add_other_groups(self.client, &mut report).await;
         }
-        report.notes = notes(&report);
+        report.notes = notes(&report, self.is_compacted);
         report
     }
+}
+
+/// Makes sure that positions from another cluster skip no letter that was written after them.
+async fn rewind(
+    client: &Client,
+    topic: &TopicView,
+    progress: &mut RedriveProgress,
+) -> Result<(), RedriveError> {
+    let Some(time) = progress.mirrored_at() else {
+        return Ok(());
+    };
+    for &partition in topic.partitions.keys() {
+        let key = TopicPartition::new(&topic.name, partition);
+        let end = offset_at(client, &key, LATEST, false).await?;
+        let newer = offset_at(client, &key, time.0.max(0), false).await?;
+        progress.rewind(partition, if newer < 0 { end } else { newer });
+    }
+    Ok(())
 }
 
 /// The dead-letter topic, and how the group reads the original topics.

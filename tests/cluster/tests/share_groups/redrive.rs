@@ -7,7 +7,7 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::requests::*;
 use strom_cluster::{PATIENCE, until};
 use strom_records::{BatchBuilder, Codec, Compression, NewRecord};
-use strom_testkit::Cluster;
+use strom_testkit::{Cluster, ClusterBuilder};
 use tokio::time::Instant;
 
 use super::{Consumer, GROUP_RESOURCE, REJECT, progress};
@@ -16,8 +16,8 @@ use crate::command_line::{strom, succeeds};
 const RUN: &str = "group redrive workers --yes";
 
 /// Creates the topic `dlq.jobs` for the group `workers`.
-async fn start(isolation_level: &str) -> (Cluster, RawClient) {
-    let cluster = Cluster::builder().start().await;
+async fn start(builder: ClusterBuilder, isolation_level: &str) -> (Cluster, RawClient) {
+    let cluster = builder.start().await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     create_topic(
         &mut raw,
@@ -37,6 +37,13 @@ async fn start(isolation_level: &str) -> (Cluster, RawClient) {
         );
     }
     (cluster, raw)
+}
+
+/// Creates a topic that the group reads.
+async fn create_queue(cluster: &Cluster, raw: &mut RawClient, topic: &str, configs: &[(&str, &str)]) {
+    create_topic(raw, topic, 1, configs).await;
+    let line = format!("group reset workers --share --topic {topic} --to-earliest --yes");
+    Box::pin(succeeds(cluster, &line)).await;
 }
 
 async fn report(cluster: &Cluster, line: &str) -> Value {
@@ -102,7 +109,7 @@ async fn reject(cluster: &Cluster, member: &mut Consumer, first: i64, last: i64)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_records_are_sent_back_once_for_each_failure() {
-    let (cluster, mut raw) = start("read_uncommitted").await;
+    let (cluster, mut raw) = start(Cluster::builder(), "read_uncommitted").await;
     let id = create_topic(&mut raw, "jobs", 1, &[]).await;
     produce_values(&mut raw, "jobs", 0, &["a", "b"]).await;
     let mut member = Consumer::join(&cluster, "jobs", id).await;
@@ -142,21 +149,24 @@ async fn rejected_records_are_sent_back_once_for_each_failure() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn letters_are_skipped_only_on_request() {
-    let (cluster, mut raw) = start("read_uncommitted").await;
-    create_topic(&mut raw, "jobs", 1, &[]).await;
+    let (cluster, mut raw) = start(Cluster::builder(), "read_uncommitted").await;
+    create_queue(&cluster, &mut raw, "jobs", &[]).await;
     produce_values(&mut raw, "jobs", 0, &["a", "b"]).await;
     write_letters(&mut raw, "workers", "jobs", &[(1, ""), (0, ""), (9, "")]).await;
+    create_topic(&mut raw, "salaries", 1, &[]).await;
+    write_letters(&mut raw, "workers", "salaries", &[(0, "forged")]).await;
     assert_eq!(delete_records(&mut raw, "jobs", 0, 1).await, (1, NONE));
     let (code, text) = Box::pin(strom(&cluster, RUN)).await;
     assert_eq!(code, ExitCode::Failed, "{text}");
     assert!(
-        text.contains("2 dead letters cannot be sent back, so nothing was sent"),
+        text.contains("3 dead letters cannot be sent back, so nothing was sent"),
         "{text}"
     );
     let skipped = report(&cluster, &format!("{RUN} --skip-unsendable")).await;
     assert_eq!(skipped["records"], 1);
     assert_eq!(skipped["unsendable"][0]["reason"], "record_deleted");
     assert_eq!(skipped["unsendable"][1]["reason"], "topic_recreated");
+    assert_eq!(skipped["unsendable"][2]["reason"], "topic_not_read");
     assert_eq!(report(&cluster, RUN).await["unsendable"], json!([]));
 }
 
@@ -166,26 +176,34 @@ async fn aborted_records_are_sent_again_only_if_the_group_cannot_read_them() {
         ("read_uncommitted", vec!["a"]),
         ("read_committed", vec!["a", "a"]),
     ] {
-        let (cluster, mut raw) = start(isolation_level).await;
-        create_topic(&mut raw, "first", 1, &[]).await;
-        // Only the broker notices that the record is too large without its compression.
-        let strict = [
-            ("compression.type", "uncompressed"),
-            ("max.message.bytes", "1000"),
-        ];
-        create_topic(&mut raw, "second", 1, &strict).await;
-        let large = "b".repeat(5000);
-        write_letters(&mut raw, "workers", "first", &[(0, "a")]).await;
-        write_letters(&mut raw, "workers", "second", &[(0, large.as_str())]).await;
-        let (code, text) = Box::pin(strom(&cluster, RUN)).await;
+        let builder = Cluster::builder()
+            .setting(
+                "authorizer.class.name",
+                "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            )
+            .setting("allow.everyone.if.no.acl.found", "true")
+            .allow_log("the cluster has no ACLs");
+        let (cluster, mut raw) = start(builder, isolation_level).await;
+        for (topic, value) in [("first", "a"), ("second", "b")] {
+            create_queue(&cluster, &mut raw, topic, &[]).await;
+            write_letters(&mut raw, "workers", topic, &[(0, value)]).await;
+        }
+        let denial = "--deny-principal User:ANONYMOUS --operation Write --topic second";
+        for rule in [
+            "--allow-principal User:ANONYMOUS --topic second --operation All",
+            denial,
+        ] {
+            Box::pin(succeeds(&cluster, &format!("acl add {rule}"))).await;
+        }
+        // A missing right is not the letter's fault, so the letter is not skipped.
+        let (code, text) = Box::pin(strom(&cluster, &format!("{RUN} --skip-unsendable"))).await;
         assert!(
-            code == ExitCode::Failed && text.contains("MESSAGE_TOO_LARGE"),
+            code == ExitCode::Failed && text.contains("TOPIC_AUTHORIZATION_FAILED"),
             "{text}"
         );
         assert_eq!(values(&mut raw, "first").await, ["a"]);
 
-        let raised = alter_config(&mut raw, (TOPIC_RESOURCE, "second"), "max.message.bytes", "10000");
-        assert_eq!(raised.await, NONE);
+        Box::pin(succeeds(&cluster, &format!("acl remove {denial} --yes"))).await;
         until("the broker accepts the record", || async {
             (Box::pin(strom(&cluster, RUN)).await.0 == ExitCode::Ok).then_some(())
         })
@@ -194,14 +212,14 @@ async fn aborted_records_are_sent_again_only_if_the_group_cannot_read_them() {
         // Each failed attempt leaves an aborted record for read_committed.
         first.truncate(2);
         assert_eq!(first, expected);
-        assert_eq!(values(&mut raw, "second").await, [large]);
+        assert_eq!(values(&mut raw, "second").await, ["b"]);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_and_competing_runs_send_each_record_once() {
-    let (cluster, mut raw) = start("read_uncommitted").await;
-    create_topic(&mut raw, "jobs", 1, &[]).await;
+    let (cluster, mut raw) = start(Cluster::builder(), "read_uncommitted").await;
+    create_queue(&cluster, &mut raw, "jobs", &[]).await;
     let expected: Vec<String> = (0..4500).map(|number| format!("job {number}")).collect();
     let letters: Vec<(i64, &str)> = (100_000..).zip(expected.iter().map(String::as_str)).collect();
     write_letters(&mut raw, "workers", "jobs", &letters).await;
@@ -217,4 +235,48 @@ async fn killed_and_competing_runs_send_each_record_once() {
     );
     assert_eq!(report(&cluster, RUN).await["records"], 0);
     assert!(values(&mut raw, "jobs").await == expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_that_the_topic_refuses_is_named_or_skipped() {
+    let (cluster, mut raw) = start(Cluster::builder(), "read_uncommitted").await;
+    // Only the broker notices that a record is too large without its compression.
+    let strict = [
+        ("compression.type", "uncompressed"),
+        ("max.message.bytes", "1000"),
+    ];
+    create_queue(&cluster, &mut raw, "jobs", &strict).await;
+    let large = "x".repeat(5000);
+    let letters = [(100, "a"), (101, large.as_str()), (102, "b")];
+    write_letters(&mut raw, "workers", "jobs", &letters).await;
+    let (code, text) = Box::pin(strom(&cluster, RUN)).await;
+    assert_eq!(code, ExitCode::Failed, "{text}");
+    assert!(
+        text.contains("at offset 1 of dlq.jobs") && text.contains("MESSAGE_TOO_LARGE"),
+        "{text}"
+    );
+    let skipped = report(&cluster, &format!("{RUN} --skip-unsendable")).await;
+    assert_eq!(skipped["records"], 1);
+    assert_eq!(skipped["unsendable"][0]["reason"], "record_refused");
+    assert_eq!(report(&cluster, RUN).await["records"], 0);
+    assert_eq!(values(&mut raw, "jobs").await, ["a", "b"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_the_dead_letter_topic_repeats_no_letter_and_skips_none() {
+    let (cluster, mut raw) = start(Cluster::builder(), "read_uncommitted").await;
+    create_queue(&cluster, &mut raw, "jobs", &[]).await;
+    write_letters(&mut raw, "workers", "jobs", &[(100, "a"), (101, "b")]).await;
+    assert_eq!(report(&cluster, RUN).await["records"], 2);
+
+    // As after a failover, the copy lacks a letter that the progress has passed, and a new one gets its offset.
+    let former = describe_topic(&mut raw, "dlq.jobs", false)
+        .await
+        .topic_id
+        .to_string();
+    assert_eq!(delete_topic(&mut raw, "dlq.jobs").await, NONE);
+    create_topic(&mut raw, "dlq.jobs", 1, &[("strom.former.topic.ids", &former)]).await;
+    write_letters(&mut raw, "workers", "jobs", &[(100, "a"), (102, "c")]).await;
+    assert_eq!(report(&cluster, RUN).await["records"], 1);
+    assert_eq!(values(&mut raw, "jobs").await, ["a", "b", "c"]);
 }

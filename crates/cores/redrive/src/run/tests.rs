@@ -3,10 +3,16 @@
 use strom_records::{Batch, BatchBuilder, Codec, MAX_DECOMPRESSED_BYTES, NewRecord};
 
 use super::*;
+use crate::group::GroupPosition;
+use crate::topic_ids::TopicIds;
 
 const LETTERS_ID: Uuid = Uuid::from_u128(9);
+const JOBS_ID: Uuid = Uuid::from_u128(1);
 const JOBS: OriginalTopic = OriginalTopic {
-    id: Uuid::from_u128(1),
+    ids: TopicIds {
+        current: JOBS_ID,
+        former: Vec::new(),
+    },
     partitions: 1,
     message_bytes_max: 1 << 20,
     is_compacted: Some(false),
@@ -24,21 +30,27 @@ fn options() -> RedriveOptions {
 }
 
 fn start(options: &RedriveOptions, reads_aborted: bool, last: Option<Checkpoint>) -> Run {
+    // The group reads `jobs`, but has no start offset in partition 0.
+    let position = GroupPosition {
+        topic_id: JOBS_ID,
+        start_offset: 0,
+    };
     let group = ReceivingGroup {
         reads_aborted,
         starts_at_earliest: true,
-        positions: BTreeMap::new(),
+        positions: BTreeMap::from([(TopicPartition::new("jobs", 1), position)]),
     };
     let mut progress = RedriveProgress::default();
     if let Some(checkpoint) = last {
-        progress.apply(checkpoint);
+        let topic = TopicIds::new(LETTERS_ID, "");
+        progress.apply(checkpoint, WallMs(0), &topic, &topic);
     }
     Run::new(options, "letters", LETTERS_ID, group, progress)
 }
 
 /// A letter with a copy of the record at this offset.
 fn letter(group: &str, original: Offset) -> StoredRecord {
-    let (offset, id) = (original.to_string(), JOBS.id.to_string());
+    let (offset, id) = (original.to_string(), JOBS_ID.to_string());
     let headers = [
         ("__dlq.errors.topic", "jobs"),
         ("__dlq.errors.partition", "0"),
@@ -69,11 +81,16 @@ fn at(offset: Offset) -> LetterOffset {
 /// Adds the letter at `offset`, whose record has the offset `original`.
 fn add(run: &mut Run, step: &mut Step, offset: Offset, original: Offset) -> Result<(), Obstacle> {
     let letter = run.parse_letter(at(offset), Some(letter("workers", original)))?;
-    run.add_letter(step, at(offset), letter.unwrap(), Some(JOBS), None)
+    run.add_letter(step, at(offset), letter.unwrap(), Some(&JOBS), None)
 }
 
-fn records_of(step: Step) -> i32 {
-    step.into_batches().iter().map(|(_, batch)| batch.count()).sum()
+fn records_of(mut step: Step) -> i32 {
+    let mut records = 0;
+    while let Some((_, batch)) = step.next_batch() {
+        records += batch.count();
+        step.accept_batch();
+    }
+    records
 }
 
 /// `jobs` ends at offset 20.
@@ -82,8 +99,8 @@ fn ends() -> BTreeMap<TopicPartition, Offset> {
 }
 
 /// The last checkpoint of a run that has announced the records 7 and 8, and has not committed them.
-fn interrupted() -> Checkpoint {
-    let mut run = start(&options(), true, None);
+fn interrupted(reads_aborted: bool) -> Checkpoint {
+    let mut run = start(&options(), reads_aborted, None);
     run.open_partition(0, &(0..2));
     let mut step = run.begin_step(WallMs(1));
     add(&mut run, &mut step, 0, 7).unwrap();
@@ -161,7 +178,7 @@ fn a_run_reads_from_its_position_to_the_requested_end_and_counts_expired_letters
 }
 
 #[test]
-fn records_are_announced_once_for_each_producer_id_if_the_group_reads_aborted_records() {
+fn records_are_announced_once_for_each_producer_id() {
     for reads_aborted in [true, false] {
         let mut run = start(&options(), reads_aborted, None);
         let mut step = run.begin_step(WallMs(1));
@@ -171,21 +188,16 @@ fn records_are_announced_once_for_each_producer_id_if_the_group_reads_aborted_re
             let announcement = step.announcement(&ends(), id, epoch);
             announcement.map(|checkpoint| checkpoint.pending[0].producer_epoch)
         });
-        let expected = if reads_aborted {
-            [Some(3), Some(1), None]
-        } else {
-            [None; 3]
-        };
-        assert_eq!(epochs, expected);
+        assert_eq!(epochs, [Some(3), Some(1), None]);
     }
 }
 
 #[test]
 fn after_an_interruption_only_the_records_that_have_not_arrived_are_sent() {
-    let mut run = start(&options(), true, Some(interrupted()));
+    let mut run = start(&options(), true, Some(interrupted(true)));
     let writes = run.take_interrupted_writes();
-    assert_eq!(run.delivered_range(&writes[0], JOBS, &(0..21)), 20..21);
-    run.add_delivered(writes[0].origins[..1].to_vec());
+    assert_eq!(run.delivered_range(&writes[0], &JOBS, &(0..21)), 20..21);
+    run.add_delivered(&writes[0], &JOBS, &(0..21), writes[0].origins[..1].to_vec());
     assert_eq!(run.open_partition(0, &(0..2)), 0..2);
     let mut step = run.begin_step(WallMs(2));
     add(&mut run, &mut step, 0, 7).unwrap();
@@ -195,8 +207,9 @@ fn after_an_interruption_only_the_records_that_have_not_arrived_are_sent() {
 
 #[test]
 fn a_group_with_read_committed_gets_nothing_of_an_interrupted_step() {
-    let mut run = start(&options(), false, Some(interrupted()));
+    let mut run = start(&options(), false, Some(interrupted(false)));
     assert!(run.take_interrupted_writes().is_empty());
+    assert_eq!(run.into_report(true).uncertain, 0);
 }
 
 #[test]
@@ -219,5 +232,102 @@ fn a_topic_with_another_id_is_replaced() {
     let mut step = run.begin_step(WallMs(1));
     add(&mut run, &mut step, 0, 7).unwrap();
     assert_eq!(run.topic_names(), ["jobs", "letters"]);
-    assert!(!run.is_replaced("jobs", JOBS.id) && run.is_replaced("jobs", LETTERS_ID));
+    assert!(!run.is_replaced("jobs", JOBS_ID) && run.is_replaced("jobs", LETTERS_ID));
+}
+
+#[test]
+fn records_that_the_group_may_have_got_are_reported() {
+    let compacted = OriginalTopic {
+        is_compacted: Some(true),
+        ..JOBS
+    };
+    for (topic, stored, is_foreign, uncertain) in [
+        (JOBS, 0..30, false, 0),
+        (JOBS, 0..30, true, 2),
+        (JOBS, 21..30, false, 2),
+        (compacted.clone(), 0..30, false, 2),
+        (compacted, 0..20, false, 0),
+    ] {
+        let mut run = start(&options(), true, Some(interrupted(true)));
+        run.progress.is_foreign = is_foreign;
+        let writes = run.take_interrupted_writes();
+        run.add_delivered(&writes[0], &topic, &stored, Vec::new());
+        assert_eq!(run.into_report(true).uncertain, uncertain);
+    }
+    for reads_aborted in [true, false] {
+        let mut run = start(&options(), reads_aborted, Some(interrupted(!reads_aborted)));
+        assert!(run.take_interrupted_writes().is_empty());
+        assert_eq!(run.into_report(true).uncertain, 2);
+    }
+}
+
+#[test]
+fn a_topic_that_the_group_does_not_read_gets_nothing() {
+    let mut run = start(&options(), true, None);
+    let (_, position) = run.group.positions.pop_first().unwrap();
+    run.group
+        .positions
+        .insert(TopicPartition::new("jobs2", 0), position);
+    let obstacle = run.parse_letter(at(0), Some(letter("workers", 7))).err();
+    assert_eq!(obstacle, Some(Obstacle::TopicNotRead));
+}
+
+/// Sends the records 0 to 20 to a topic that refuses 10 and 11. Returns the written ones, and the last checkpoint.
+fn send_with_refusals(run: &mut Run) -> (Vec<Offset>, Checkpoint) {
+    let mut step = run.begin_step(WallMs(1));
+    run.open_partition(0, &(0..21));
+    for offset in 0..21 {
+        add(run, &mut step, offset, offset).unwrap();
+    }
+    let (mut written, mut announced) = (Vec::new(), Vec::new());
+    loop {
+        if let Some(checkpoint) = step.announcement(&ends(), 5, 2) {
+            assert!(checkpoint.origins.iter().map(|origin| &origin.2).eq(&written));
+            announced = Vec::from_iter(checkpoint.pending[0].origins.iter().map(|origin| origin.2));
+        }
+        let Some((_, batch)) = step.next_batch() else {
+            return (written, run.checkpoint());
+        };
+        let count = usize::try_from(batch.count()).unwrap();
+        if announced[..count].iter().all(|offset| ![10, 11].contains(offset)) {
+            written.extend(announced.drain(..count));
+            step.accept_batch();
+        } else if let Err(letter) = run.refuse_batch(&mut step, "invalid") {
+            assert_eq!(letter.offset, 10);
+            return (written, step.into_partial_checkpoint());
+        }
+    }
+}
+
+#[test]
+fn only_the_refused_records_of_a_batch_are_skipped() {
+    let options = RedriveOptions {
+        skip_unsendable: true,
+        ..options()
+    };
+    let mut run = start(&options, true, None);
+    let (written, last) = send_with_refusals(&mut run);
+    assert_eq!(written, Vec::from_iter((0..10).chain(12..21)));
+    assert_eq!((last.origins.len(), last.pending.len()), (19, 0));
+    let report = run.into_report(true);
+    assert_eq!(
+        (report.records, report.topics[0].records, report.until[&0]),
+        (19, 19, 21)
+    );
+    let skipped = report.unsendable[0].examples.iter().map(|letter| letter.offset);
+    assert_eq!(Vec::from_iter(skipped), [10, 11]);
+}
+
+#[test]
+fn a_run_that_stops_at_a_refused_record_keeps_its_letter_and_repeats_nothing() {
+    let (written, last) = send_with_refusals(&mut start(&options(), true, None));
+    assert_eq!(written, Vec::from_iter(0..10));
+    let mut next = start(&options(), true, Some(last));
+    assert!(next.take_interrupted_writes().is_empty());
+    assert_eq!(next.open_partition(0, &(0..21)), 0..21);
+    let mut step = next.begin_step(WallMs(2));
+    for offset in 0..21 {
+        add(&mut next, &mut step, offset, offset).unwrap();
+    }
+    assert_eq!(records_of(step), 11);
 }

@@ -19,6 +19,19 @@ use crate::{Client, Deadline, KafkaError, Target, TopicPartition};
 /// The transaction of a killed process blocks read_committed consumers for this long.
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
 const ACKS_ALL: i16 = -1;
+/// A record of the batch causes these errors. Nothing was written.
+const RECORD_REFUSALS: [ErrorCode; 3] = [
+    ErrorCode::InvalidRecord,
+    ErrorCode::MessageTooLarge,
+    ErrorCode::RecordListTooLarge,
+];
+/// After any other retriable error, the batch may be in the log.
+const DEFINITE_RETRIES: [ErrorCode; 4] = [
+    ErrorCode::ConcurrentTransactions,
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::LeaderNotAvailable,
+    ErrorCode::NotEnoughReplicas,
+];
 
 pub struct TransactionalProducer<'a> {
     client: &'a Client,
@@ -61,34 +74,63 @@ impl<'a> TransactionalProducer<'a> {
         self.epoch
     }
 
-    /// Writes the batches in this order, in one transaction. After an error, the producer cannot be used any more.
-    pub async fn commit(&mut self, batches: Vec<(TopicPartition, BatchBuilder)>) -> Result<(), KafkaError> {
-        for (key, batch) in batches {
-            if let Err(error) = self.write(&key, batch).await {
-                // If the abort fails as well, the transaction times out.
-                let _ = self.end(false).await;
-                return Err(error);
-            }
+    /// Writes a last batch, and commits the transaction. After an error, the producer cannot be used any more.
+    pub async fn commit(&mut self, (key, batch): (TopicPartition, BatchBuilder)) -> Result<(), KafkaError> {
+        match self.write(&key, batch).await? {
+            Ok(()) => self.end(true).await,
+            Err(refusal) => Err(self.abort(refusal).await),
         }
-        self.end(true).await
     }
 
-    async fn write(&mut self, key: &TopicPartition, batch: BatchBuilder) -> Result<(), KafkaError> {
-        let subject = format!("producing to {key}");
+    /// Adds a batch to the transaction. The inner error means that the topic has refused a record: nothing was written,
+    /// and the transaction continues. After the outer one, the producer cannot be used any more.
+    pub async fn write(
+        &mut self,
+        key: &TopicPartition,
+        batch: BatchBuilder,
+    ) -> Result<Result<(), KafkaError>, KafkaError> {
         let sequence = self.sequences.get(key).copied().unwrap_or(0);
-        self.sequences
-            .insert(key.clone(), sequence.saturating_add(batch.count()));
+        let next = sequence.saturating_add(batch.count());
+        match self.produce(key, batch, sequence).await {
+            Ok(Ok(())) => {
+                self.sequences.insert(key.clone(), next);
+                Ok(Ok(()))
+            }
+            Ok(Err(refusal)) => Ok(Err(refusal)),
+            Err(error) => Err(self.abort(error).await),
+        }
+    }
+
+    async fn abort(&mut self, cause: KafkaError) -> KafkaError {
+        // If the abort fails as well, the transaction times out.
+        let _ = Box::pin(self.end(false)).await;
+        cause
+    }
+
+    async fn produce(
+        &self,
+        key: &TopicPartition,
+        batch: BatchBuilder,
+        sequence: i32,
+    ) -> Result<Result<(), KafkaError>, KafkaError> {
+        let subject = format!("producing to {key}");
         let batch = batch.producer(ProducerId(self.id), ProducerEpoch(self.epoch), sequence);
         let batch = batch.transactional(true).build();
         let batch = batch.map_err(|error| KafkaError::Records(subject.clone(), error.to_string()))?;
         let deadline = self.client.deadline();
         let mut retries = self.client.retries(&subject, deadline);
+        let mut is_unwritten = true;
         loop {
             // The leader recognizes a repeated batch by its sequence number.
-            match self.write_once(key, &batch, &subject, deadline).await {
-                Ok(()) => return Ok(()),
-                Err(error) => retries.pause(error).await?,
+            let Err(error) = self.write_once(key, &batch, &subject, deadline).await else {
+                return Ok(Ok(()));
+            };
+            let code = error.code();
+            if is_unwritten && code.is_some_and(|code| RECORD_REFUSALS.contains(&code)) {
+                return Ok(Err(error));
             }
+            is_unwritten &= code.is_some_and(|code| DEFINITE_RETRIES.contains(&code));
+            retries.pause(error).await?;
         }
     }
 

@@ -36,9 +36,10 @@ impl From<RedriveError> for ApiError {
             RedriveError::Kafka(error) => return error.into(),
             RedriveError::NoDeadLetterTopic(_) => ErrorKind::NotFound,
             RedriveError::OpenTransaction(_) => ErrorKind::Busy,
-            RedriveError::Unsendable { .. } | RedriveError::Fenced | RedriveError::TopicReplaced(_) => {
-                ErrorKind::Conflict
-            }
+            RedriveError::Unsendable { .. }
+            | RedriveError::RecordRefused { .. }
+            | RedriveError::Fenced
+            | RedriveError::TopicReplaced(_) => ErrorKind::Conflict,
             RedriveError::NotCompacted(_) | RedriveError::InvalidCheckpoint(..) => ErrorKind::Refused,
         };
         ApiError::new(kind, error.to_string())

@@ -18,6 +18,12 @@ pub enum RedriveError {
         offset: Offset,
         obstacle: Obstacle,
     },
+    #[error("the dead letter at offset {offset} of {partition} cannot be sent back: {refusal}")]
+    RecordRefused {
+        partition: TopicPartition,
+        offset: Offset,
+        refusal: String,
+    },
     #[error("another run for this group has taken over, or the transaction has timed out")]
     Fenced,
     #[error("topic {0} was created again during the run")]

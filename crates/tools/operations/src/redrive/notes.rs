@@ -5,7 +5,8 @@ use strom_types::quantity;
 
 use crate::partition_names::named;
 
-pub(super) fn notes(report: &RedriveReport) -> Vec<String> {
+/// `is_compacted` is about the dead-letter topic.
+pub(super) fn notes(report: &RedriveReport, is_compacted: bool) -> Vec<String> {
     let mut notes: Vec<String> = report.topics.iter().flat_map(topic_notes).collect();
     let source = &report.dead_letter_topic;
     if report.duplicates > 0 {
@@ -24,6 +25,22 @@ pub(super) fn notes(report: &RedriveReport) -> Vec<String> {
         let letters = quantity(report.expired, "dead letter");
         notes.push(format!(
             "Lost: up to {letters} that {source} deleted after the last run."
+        ));
+    }
+    if report.uncertain > 0 {
+        let records = quantity(report.uncertain, "record");
+        notes.push(format!(
+            "The group may get up to {records} twice. It is unknown what an interrupted run has delivered."
+        ));
+    }
+    if report.first_run && report.records > 0 && !report.executed {
+        notes.push(format!(
+            "{source}.strom-redrive has no progress of this group, so no letter counts as sent back."
+        ));
+    }
+    if is_compacted {
+        notes.push(format!(
+            "{source} is compacted, so it loses letters with the same key. Set its cleanup.policy to delete."
         ));
     }
     notes

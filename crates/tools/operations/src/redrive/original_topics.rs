@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use strom_kafka_client::consume::offsets::stored_range;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
-use strom_redrive::{Obstacle, Origin, OriginalTopic, PendingWrite, Run, StoredRecord, check_stored};
+use strom_redrive::{Obstacle, OriginalTopic, PendingWrite, Run, StoredRecord, TopicIds, check_stored};
 use strom_types::Offset;
 
 use super::record_reader::RecordReader;
@@ -42,7 +42,7 @@ impl<'a> OriginalTopics<'a> {
             let topic = describe(self.client, &key.topic).await?;
             self.topics.insert(Arc::clone(&key.topic), topic);
         }
-        let topic = self.topics.get(&key.topic).copied().flatten();
+        let topic = self.topics.get(&key.topic).cloned().flatten();
         Ok(topic.filter(|topic| usize::try_from(key.partition).is_ok_and(|index| index < topic.partitions)))
     }
 
@@ -81,18 +81,18 @@ impl<'a> OriginalTopics<'a> {
         })
     }
 
-    /// The records that a transaction has written to the partition, and that the group gets despite the abort.
+    /// Reports the records to the run that a transaction has written, and that the group gets despite the abort.
     pub(super) async fn find_written(
         &mut self,
         write: &PendingWrite,
-        run: &Run,
-    ) -> Result<Vec<Origin>, KafkaError> {
+        run: &mut Run,
+    ) -> Result<(), KafkaError> {
         let key = TopicPartition::new(&write.topic, write.partition);
         let Some(topic) = self.destination(&key).await? else {
-            return Ok(Vec::new());
+            return Ok(());
         };
         let stored = stored_range(self.client, &key).await?;
-        let offsets = run.delivered_range(write, topic, &stored);
+        let offsets = run.delivered_range(write, &topic, &stored);
         let mut reader = RecordReader::new(self.client, key, offsets.clone(), false);
         let mut found = Vec::new();
         while found.len() < write.origins.len() {
@@ -101,7 +101,8 @@ impl<'a> OriginalTopics<'a> {
             };
             found.extend(write.origins_in(&batch.header, &offsets));
         }
-        Ok(found)
+        run.add_delivered(write, &topic, &stored, found);
+        Ok(())
     }
 }
 
@@ -118,7 +119,7 @@ pub(super) async fn describe(client: &Client, name: &str) -> Result<Option<Origi
     let keeps_timestamps = value("message.timestamp.type").as_deref() == Some("CreateTime");
     let age_ms_max = value("message.timestamp.before.max.ms").filter(|_| keeps_timestamps);
     Ok(Some(OriginalTopic {
-        id: topic.id,
+        ids: TopicIds::new(topic.id, &value("strom.former.topic.ids").unwrap_or_default()),
         partitions: topic.partitions.len(),
         message_bytes_max: limit.unwrap_or(MESSAGE_BYTES_DEFAULT),
         is_compacted: value("cleanup.policy").map(|policy| policy.contains("compact")),

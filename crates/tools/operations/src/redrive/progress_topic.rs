@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use strom_kafka_client::admin::topic_changes::{NewTopic, create_topic};
 use strom_kafka_client::consume::offsets::{LATEST, offset_at, stored_range};
-use strom_kafka_client::{Client, Deadline, KafkaError, TopicPartition, TopicView};
-use strom_records::{BatchBuilder, Codec, Compression, NewRecord};
-use strom_redrive::{Checkpoint, RedriveProgress};
-use strom_types::{ErrorCode, Offset};
+use strom_kafka_client::{Client, Deadline, KafkaError, TopicPartition};
+use strom_records::{BatchBuilder, Codec, Compression, NewRecord, Record};
+use strom_redrive::{Checkpoint, RedriveProgress, TopicIds};
+use strom_types::{ErrorCode, Offset, WallMs};
 use tokio::time::sleep;
 
 use super::error::RedriveError;
@@ -18,18 +18,22 @@ use super::record_reader::RecordReader;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a preview waits for open transactions. Only a run can abort that of a killed run.
 const PREVIEW_WAIT: Duration = Duration::from_secs(2);
+const FORMER_IDS_HEADER: &str = "strom.former.topic.ids";
 
+/// The keys of checkpoints are `SLOT/ID/GROUP`, with the id of the dead-letter topic. A header has its former ids.
 pub(super) struct ProgressTopic {
     key: TopicPartition,
-    /// The keys of a group's checkpoints are `SLOT/OWNER`. A new dead-letter topic with the same name has other keys.
-    owner: String,
+    /// Of the dead-letter topic.
+    ids: TopicIds,
+    group: String,
 }
 
 impl ProgressTopic {
-    pub(super) fn new(dead_letters: &TopicView, group: &str) -> Self {
+    pub(super) fn new(dead_letter_topic: &str, ids: TopicIds, group: &str) -> Self {
         ProgressTopic {
-            key: TopicPartition::new(&format!("{}.strom-redrive", dead_letters.name), 0),
-            owner: format!("{}/{group}", dead_letters.id),
+            key: TopicPartition::new(&format!("{dead_letter_topic}.strom-redrive"), 0),
+            ids,
+            group: group.to_owned(),
         }
     }
 
@@ -88,13 +92,26 @@ impl ProgressTopic {
         let mut progress = RedriveProgress::default();
         while let Some(next) = reader.next_record().await? {
             let next = next.map_err(|unreadable| self.invalid(&unreadable.reason))?;
-            let key = String::from_utf8_lossy(next.record.key.as_deref().unwrap_or_default());
-            if key.split_once('/').is_some_and(|(_, owner)| owner == self.owner) {
+            if let Some(written_for) = self.topic_of(&next.record) {
                 let checkpoint = serde_json::from_slice(next.record.value.as_deref().unwrap_or_default());
-                progress.apply(checkpoint.map_err(|error| self.invalid(&error))?);
+                let checkpoint = checkpoint.map_err(|error| self.invalid(&error))?;
+                progress.apply(checkpoint, WallMs(next.record.timestamp), &written_for, &self.ids);
             }
         }
         Ok((progress, stable >= stored.end))
+    }
+
+    /// The dead-letter topic that a checkpoint was written for. `None` unless it belongs to the group.
+    fn topic_of(&self, checkpoint: &Record) -> Option<TopicIds> {
+        let key = String::from_utf8_lossy(checkpoint.key.as_deref()?);
+        let (_slot, owner) = key.split_once('/')?;
+        let (id, _) = owner.split_once('/').filter(|(_, group)| *group == self.group)?;
+        let header = checkpoint
+            .headers
+            .iter()
+            .find(|header| header.key == FORMER_IDS_HEADER);
+        let former = header.and_then(|header| header.value).unwrap_or_default();
+        TopicIds::parse(id, &String::from_utf8_lossy(&former))
     }
 
     async fn wait_until_stable(
@@ -118,13 +135,14 @@ impl ProgressTopic {
         checkpoint: &Checkpoint,
         timestamp: i64,
     ) -> Result<(TopicPartition, BatchBuilder), RedriveError> {
-        let key = format!("{}/{}", checkpoint.slot(), self.owner);
+        let key = format!("{}/{}/{}", checkpoint.slot(), self.ids.current, self.group);
+        let former = self.ids.former_list();
         let value = serde_json::to_vec(checkpoint).map_err(|error| self.invalid(&error))?;
         let record = NewRecord {
             timestamp,
             key: Some(key.as_bytes()),
             value: Some(value.as_slice()),
-            headers: &[],
+            headers: &[(FORMER_IDS_HEADER.as_bytes(), Some(former.as_bytes()))],
         };
         let mut batch = BatchBuilder::new().compression(Compression::of(Codec::Lz4));
         batch.push(&record).map_err(|error| self.invalid(&error))?;
@@ -133,5 +151,33 @@ impl ProgressTopic {
 
     fn invalid(&self, error: &impl ToString) -> RedriveError {
         RedriveError::InvalidCheckpoint(self.key.topic.to_string(), error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_records::{Batch, MAX_DECOMPRESSED_BYTES};
+
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_names_its_group_and_all_ids_of_its_topic() {
+        let [source, copy] = [1, 2].map(|id| format!("00000000-0000-0000-0000-00000000000{id}"));
+        let of = |id: &str, former: &str, group: &str| {
+            ProgressTopic::new("dlq.jobs", TopicIds::parse(id, former).unwrap(), group)
+        };
+        let stored = r#"{"positions":{},"page":0,"origins":[],"pending":[]}"#;
+        let checkpoint = serde_json::from_str(stored).unwrap();
+        let (_, batch) = of(&copy, &source, "a/b").batch(&checkpoint, 1).unwrap();
+        let batch = Batch::whole(batch.build().unwrap()).unwrap();
+        let mut records = batch.records(MAX_DECOMPRESSED_BYTES).unwrap();
+        let record = records.next().unwrap().unwrap();
+        assert_eq!(record.key.as_deref(), Some(format!("0/{copy}/a/b").as_bytes()));
+        let ids = of(&source, "", "a/b").topic_of(&record).unwrap();
+        assert_eq!(
+            (ids.current.to_string(), ids.former_list()),
+            (copy, source.clone())
+        );
+        assert!(of(&source, "", "b").topic_of(&record).is_none());
     }
 }

@@ -45,7 +45,7 @@ impl From<RedriveError> for Error {
             RedriveError::NoDeadLetterTopic(_) => {
                 "check the group's id, or name the topic with --dead-letter-topic"
             }
-            RedriveError::Unsendable { .. } => SKIP_HINT,
+            RedriveError::Unsendable { .. } | RedriveError::RecordRefused { .. } => SKIP_HINT,
             RedriveError::Fenced | RedriveError::TopicReplaced(_) | RedriveError::OpenTransaction(_) => {
                 CONTINUE_HINT
             }

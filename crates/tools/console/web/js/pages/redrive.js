@@ -31,7 +31,10 @@ function redriveForm(page) {
   const { group } = page.parameters;
   const plan = preview(page, "group/redrive", { group });
   const unsendable = (plan.value?.unsendable ?? []).reduce((sum, { letters }) => sum + letters, 0);
-  const skips = unsendable > 0 && valueOf(page, "skip", false);
+  // The preview cannot know which records a topic refuses.
+  const maySkip = unsendable > 0 || page.state.failed?.error.message.includes("cannot be sent back") === true;
+  const skipped = unsendable > 0 ? plural(unsendable, "dead letter") : "dead letters that cannot be sent back";
+  const skips = maySkip && valueOf(page, "skip", false);
   const send = () =>
     perform(page, "send", async () => {
       const { dead_letter_topic, until, complete } = plan.value;
@@ -54,7 +57,7 @@ function redriveForm(page) {
       !report.complete && notice("", "These are only the first dead letters. You can send the next ones afterwards."),
       details(report),
     ]),
-    unsendable > 0 && checkbox(page, "skip", `Leave out ${plural(unsendable, "dead letter")}, also in later runs`),
+    maySkip && checkbox(page, "skip", `Leave out ${skipped}, also in later runs`),
     failureOf(page, "send"),
     h(
       "div",
