@@ -1,7 +1,9 @@
 //! End-to-end test of mirrors: one cluster copies the topics and groups of another one, and takes over.
 
 mod groups;
+mod names;
 mod restores;
+mod switches;
 
 use std::fs;
 

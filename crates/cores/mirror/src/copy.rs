@@ -4,8 +4,11 @@
 //! still lose in a clean election. It is pure: the caller sends its requests, reports the replies and carries out the
 //! effects.
 
+mod completeness;
 mod divergence;
+mod events;
 mod forwarding;
+mod observation;
 mod promotion;
 mod reverse;
 mod sequence_checks;
@@ -19,13 +22,20 @@ use std::time::Duration;
 
 use strom_types::{Mono, Offset};
 
+pub use completeness::TombstoneRetention;
+pub use events::{
+    CopyPosition, FetchLane, MirrorEffect, MirrorGoal, SourceExtent, SourceLeader, SourceOffsets,
+    SourceRecords,
+};
 pub use forwarding::{ForwardedWrite, WriteRoute};
+pub(crate) use observation::Observation;
 pub use reverse::{ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest};
 pub use status::{MirrorFailure, MirrorStatus, MirrorWait};
 pub(crate) use switch::LATE_WRITE_MAX;
 pub(crate) use watch::SourceWatch;
 
-use crate::{BatchIdentity, ForwardId, MirrorRules, SourceWriteError};
+use crate::{BatchIdentity, MirrorRules};
+use completeness::Completeness;
 use forwarding::Forwarding;
 use promotion::Promotion;
 
@@ -38,92 +48,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the source of a promoted partition is checked for late records.
 const WATCH_INTERVAL: Duration = Duration::from_secs(30);
-
-/// What the operator wants of the copy.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum MirrorGoal {
-    Copy,
-    /// End the copy when it has all records of the source.
-    Promote,
-    /// End the copy with the records that it has.
-    FailOver,
-}
-
-/// The state of the log that contains the copy.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CopyPosition {
-    pub start: Offset,
-    pub end: Offset,
-    pub high_watermark: Offset,
-    /// The last stable offset.
-    pub stable_end: Offset,
-    pub has_open_transaction: bool,
-}
-
-/// The leader of the partition in the source cluster. Old clusters do not report epochs; theirs are -1.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SourceLeader {
-    pub broker: i32,
-    pub epoch: i32,
-}
-
-/// The first offset of the source, and the end of what consumers can read there.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SourceExtent {
-    pub start: Offset,
-    pub end: Offset,
-}
-
-/// The reply to a request for the source's offsets.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SourceOffsets {
-    pub extent: SourceExtent,
-    /// The source may have acknowledged the records up to here, with `acks=1`.
-    pub log_end: Offset,
-}
-
-/// The fetches to a broker of the source are divided, so that a backlog does not delay forwarded writes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FetchLane {
-    /// The copy has recently had all records. It is not throttled.
-    Current,
-    /// It is unknown how far the copy is behind. It fetches a few records together with the current ones.
-    Probe,
-    Backlog,
-}
-
-/// A reply to [`MirrorCopy::next_fetch`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SourceRecords {
-    pub leader: SourceLeader,
-    pub extent: SourceExtent,
-    /// The first batch, which contains the requested offset or follows it. `None` if there are no complete batches.
-    pub first: Option<BatchIdentity>,
-    /// The reply has records of other partitions, so it may have had no room for those of this one.
-    pub may_be_left_out: bool,
-    /// The offset after the last complete batch.
-    pub next_offset: Offset,
-}
-
-/// What the caller must do, in this order.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum MirrorEffect {
-    /// Append the fetched batches that begin at or after this offset. Nothing is wrong if that fails; they are fetched
-    /// again.
-    Append { from: Offset },
-    /// The source has no records before this offset. Continue there.
-    SkipTo(Offset),
-    /// Delete the records below this offset, as far as they are below the high watermark.
-    AdvanceStart(Offset),
-    /// Write markers that abort all open transactions. This effect is repeated until there are none.
-    AbortTransactions,
-    /// Pass this outcome of a forwarded batch to [`WriteGate::complete`](crate::WriteGate::complete).
-    CompleteWrite(ForwardId, SourceWriteError),
-    /// Report that the partition is an ordinary one from this offset on.
-    Promote { offset: Offset },
-    /// Report that the copy cannot continue.
-    Fail(MirrorFailure),
-}
 
 /// The copy of one partition in one leadership.
 #[derive(Debug)]
@@ -150,7 +74,9 @@ pub struct MirrorCopy {
     problem: Option<String>,
     /// When the copy last had everything that the source had.
     complete_at: Option<Mono>,
+    completeness: Completeness,
     written_at: Option<Mono>,
+    pub(crate) observation: Observation,
     missed: i64,
     /// Records that were written to the source, and not through this copy.
     direct: i64,
@@ -182,7 +108,9 @@ impl MirrorCopy {
             resume_after: now,
             problem: None,
             complete_at: None,
+            completeness: Completeness::new(now),
             written_at: None,
+            observation: Observation::default(),
             missed: 0,
             direct: 0,
             has_ended: false,
@@ -199,7 +127,7 @@ impl MirrorCopy {
     }
 
     fn follows_source(&self) -> bool {
-        !self.has_ended && matches!(self.goal, MirrorGoal::Copy | MirrorGoal::Promote)
+        !self.has_ended && matches!(self.goal, MirrorGoal::Copy | MirrorGoal::Promote { .. })
     }
 
     pub(crate) fn has_timer(&self, now: Mono) -> bool {
@@ -213,10 +141,10 @@ impl MirrorCopy {
         let is_wanted = match self.goal {
             MirrorGoal::FailOver => false,
             MirrorGoal::Copy => self.is_out_of_range,
-            MirrorGoal::Promote => {
+            MirrorGoal::Promote { .. } => {
                 let is_compared = self.last_batch.is_none() || self.compared_with.is_some();
-                self.is_out_of_range
-                    || (is_compared && self.is_source_idle() && self.promotion.needs_end(now, self.extent))
+                let is_ready = is_compared && self.is_source_idle() && !self.awaits_quiet_source(now);
+                self.is_out_of_range || (is_ready && self.promotion.needs_end(now, self.extent))
             }
         };
         (is_wanted || self.sequence_checks_need_offsets(now)) && !self.has_ended && now >= self.resume_after
@@ -277,6 +205,7 @@ impl MirrorCopy {
             return;
         }
         self.source_answered(now, fetched.extent);
+        self.completeness.on_fetched(now, log, fetched.extent);
         self.is_probing = false;
         if fetched.first.is_none() && fetched.extent.end < log.end {
             // The source may have lost records that were copied.
@@ -341,7 +270,7 @@ impl MirrorCopy {
             self.find_position(now, log, extent, effects);
         }
         // While writes flow, a fetch can overtake the offsets.
-        if self.goal == MirrorGoal::Promote && self.is_source_idle() {
+        if matches!(self.goal, MirrorGoal::Promote { .. }) && self.is_source_idle() {
             if !self.is_compared_with(leader) {
                 // This leader may lack copied records. The next fetch shows that.
                 self.compared_with = None;
@@ -413,14 +342,7 @@ impl MirrorCopy {
     fn source_answered(&mut self, now: Mono, extent: SourceExtent) {
         self.problem = None;
         self.pause = PAUSE_MIN;
-        let direct = match &mut self.forwarding {
-            Some(forwarding) => forwarding.count_direct(now, extent.end),
-            None => self.extent.map_or(0, |known| extent.end - known.end),
-        };
-        if direct > 0 {
-            self.direct += direct;
-            self.written_at = Some(now);
-        }
+        self.observe(now, extent.end);
         self.extent = Some(extent);
     }
 
@@ -448,7 +370,10 @@ impl MirrorCopy {
                 false
             }
             MirrorGoal::FailOver => is_replicated,
-            MirrorGoal::Promote => {
+            MirrorGoal::Promote { awaits_quiet_source } => {
+                if awaits_quiet_source {
+                    self.promotion.expire_end(now, log.end);
+                }
                 let has_forwarded = self.hold_writes(now, log);
                 let has_end = self.promotion.is_reached(log.end) || !self.rules.promotion_asks_for_end;
                 let is_complete = has_forwarded && has_end;
@@ -468,11 +393,15 @@ impl MirrorCopy {
     /// Begins or ends an attempt of a promotion. Returns whether the log has all forwarded writes, and new ones wait.
     fn hold_writes(&mut self, now: Mono, log: &CopyPosition) -> bool {
         let may_begin = self.is_current(now) && !log.has_open_transaction;
+        let is_quiet = !self.awaits_quiet_source(now);
         let Some(forwarding) = &mut self.forwarding else {
-            return true;
+            return is_quiet;
         };
         let may_continue = now >= forwarding.late_writes_until || !self.rules.wait_for_late_writes;
-        if !forwarding.switch.advance(now, may_begin, may_continue) {
+        if !forwarding
+            .switch
+            .advance(now, may_begin, may_continue && is_quiet)
+        {
             self.promotion = Promotion::default();
             return false;
         }

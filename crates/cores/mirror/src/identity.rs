@@ -26,9 +26,16 @@ impl BatchIdentity {
             return true;
         }
         let has_same_offsets = (self.base_offset, self.last_offset) == (other.base_offset, other.last_offset);
-        let is_comparable =
-            self.record_count == other.record_count && self.has_delete_horizon == other.has_delete_horizon;
+        // Each cluster compacts at its own times, with its own delete horizon and compression.
+        let is_comparable = [self, other]
+            .iter()
+            .all(|batch| batch.is_whole() && !batch.has_delete_horizon);
         has_same_offsets && (!is_comparable || self.crc == other.crc)
+    }
+
+    /// Whether it has a record at each of its offsets.
+    pub(crate) fn is_whole(&self) -> bool {
+        i64::from(self.record_count) == self.last_offset - self.base_offset + 1
     }
 
     /// Whether a reverse copy has written this batch of the source at the right offset. `here` is the batch that this
@@ -110,6 +117,17 @@ mod tests {
         for (other, agrees) in cases {
             assert_eq!(batch.agrees_with(&other), agrees, "{other:?}");
             assert_eq!(other.agrees_with(&batch), agrees, "{other:?}");
+        }
+        for (record_count, has_delete_horizon) in [(10, true), (9, true), (9, false)] {
+            let here = BatchIdentity {
+                record_count,
+                has_delete_horizon,
+                ..batch
+            };
+            assert!(
+                here.agrees_with(&BatchIdentity { crc: 8, ..here }),
+                "both have compacted {here:?}"
+            );
         }
     }
 }

@@ -3,8 +3,8 @@
 use strom_types::{LeaderEpoch, Mono, Offset};
 
 use crate::copy::{
-    CopyPosition, LATE_WRITE_MAX, MirrorCopy, MirrorEffect, MirrorGoal, MirrorStatus, ReverseCopy,
-    SourceLeader, SourceOffsets, SourceWatch, WriteRoute,
+    CopyPosition, LATE_WRITE_MAX, MirrorCopy, MirrorEffect, MirrorGoal, MirrorStatus, Observation,
+    ReverseCopy, SourceLeader, SourceOffsets, SourceWatch, WriteRoute,
 };
 use crate::{BatchIdentity, MirrorRules};
 
@@ -24,7 +24,7 @@ pub enum PartitionGoal {
 enum Phase {
     /// The last batch of the log is not known yet.
     Beginning(MirrorGoal),
-    Copying(MirrorCopy),
+    Copying(Box<MirrorCopy>),
     Watching(SourceWatch),
     CopyingBack(ReverseCopy),
 }
@@ -36,6 +36,8 @@ pub struct MirroredPartition {
     late_writes_until: Option<Mono>,
     /// The status at the end of the last phase, for its counts.
     earlier: MirrorStatus,
+    /// For the copy after a revert. A reverse copy ends at a direct write, so its time counts as observed.
+    observation: Observation,
     rules: MirrorRules,
 }
 
@@ -53,6 +55,7 @@ impl MirroredPartition {
                 }
             }),
             earlier: MirrorStatus::default(),
+            observation: Observation::default(),
             rules,
         }
     }
@@ -75,6 +78,12 @@ impl MirroredPartition {
         };
         if let Phase::Copying(copy) = std::mem::replace(&mut self.phase, next) {
             self.earlier = copy.counts().plus_counts(&self.earlier);
+            self.observation = copy.observation;
+        }
+        match goal {
+            PartitionGoal::CopyBack { .. } => self.observation.begin(now),
+            PartitionGoal::Watch(_) => self.observation = Observation::default(),
+            PartitionGoal::Follow(_) => {}
         }
     }
 
@@ -86,11 +95,12 @@ impl MirroredPartition {
     /// `last_batch` is the last one of the log that has records.
     pub fn begin(&mut self, now: Mono, last_batch: Option<BatchIdentity>) {
         if let Phase::Beginning(goal) = self.phase {
-            let copy = MirrorCopy::new(now, goal, last_batch, self.rules);
-            self.phase = Phase::Copying(match self.late_writes_until {
+            let mut copy = MirrorCopy::new(now, goal, last_batch, self.rules);
+            copy.observation = self.observation;
+            self.phase = Phase::Copying(Box::new(match self.late_writes_until {
                 Some(until) => copy.forwarding(until),
                 None => copy,
-            });
+            }));
         }
     }
 

@@ -1,21 +1,22 @@
 //! Decides which batches and markers of a reverse copy are sent together, and what the source's answers mean.
 //!
-//! If the source refused one step of a pipeline, the following ones would get wrong offsets. So a step that it may refuse
-//! is sent alone.
+//! If the source refused one step of a pipeline and accepted a later one, that one would get a wrong offset. So a batch
+//! that it may refuse is followed only by the next batches of the same producer, whose sequences then fail, too.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use strom_types::{Offset, ProducerBatch, ProducerEpoch, ProducerId};
 
-use crate::ReverseReply;
 use crate::source_write::SourceWriteError;
 use crate::write_queue::entry;
+use crate::{MirrorFailure, ReverseReply};
 
 /// Limit of markers in one pipeline. Kafka appends each one separately.
 const MARKERS_MAX: i64 = 1_000;
-/// Every source accepts batches of this size. Its `max.message.bytes` may be lower than the one here.
-const BATCH_BYTES_MIN: usize = 64 << 10;
 
 /// What the source has accepted in this leadership.
 #[derive(Debug, Default)]
@@ -24,7 +25,8 @@ pub struct SourceHistory {
     next: BTreeMap<ProducerId, ProducerBatch>,
     /// The source lacks a batch of these producers, so it refuses all later ones of the same epoch.
     refused: BTreeMap<ProducerId, ProducerEpoch>,
-    batch_bytes_max: usize,
+    /// It has refused records, so it may have checks that its configs do not show.
+    has_refused_records: bool,
     /// Markers need a permission of their own.
     accepts_markers: bool,
 }
@@ -37,7 +39,6 @@ pub struct ReverseStep<B> {
     pub batch: Option<B>,
     /// Whether to write with `acks=all`. Markers always are.
     pub awaits_replicas: bool,
-    bytes: usize,
 }
 
 /// Collects the steps for one [`ReverseRequest::Write`](crate::ReverseRequest::Write), in the order of their offsets.
@@ -46,6 +47,8 @@ pub struct ReversePipeline<'a, B> {
     steps: Vec<ReverseStep<B>>,
     steps_max: usize,
     markers: i64,
+    /// The source may refuse a batch of this producer, so no other step may follow.
+    doubtful: Option<ProducerId>,
 }
 
 impl SourceHistory {
@@ -55,6 +58,7 @@ impl SourceHistory {
             steps: Vec::new(),
             steps_max,
             markers: 0,
+            doubtful: None,
         }
     }
 
@@ -64,18 +68,24 @@ impl SourceHistory {
         steps: &[ReverseStep<B>],
         outcomes: Vec<Result<Option<Offset>, SourceWriteError>>,
     ) -> ReverseReply {
-        let mut written = outcomes.iter().zip(steps);
-        if written.any(|(outcome, step)| matches!(outcome, Ok(Some(offset)) if *offset != step.offsets.start))
+        let written = || outcomes.iter().zip(steps);
+        let refusal = written().enumerate().find_map(|(index, (outcome, step))| {
+            Some((index, step.offsets.start, outcome.as_ref().err()?.refusal()?))
+        });
+        self.has_refused_records |= refusal.is_some();
+        let refused_at = refusal.map_or(steps.len(), |(index, ..)| index);
+        let mut before = written().take(refused_at);
+        if before.any(|(outcome, step)| matches!(outcome, Ok(Some(offset)) if *offset != step.offsets.start))
         {
-            return ReverseReply::Misplaced;
+            return ReverseReply::Misplaced { cause: None };
+        }
+        if outcomes.iter().skip(refused_at).any(Result::is_ok) {
+            let cause = refusal.map(|(_, offset, code)| MirrorFailure::Refused { offset, code });
+            return ReverseReply::Misplaced { cause };
         }
         let has_markers = steps.iter().any(|step| step.batch.is_none());
         let Some(error) = outcomes.into_iter().find_map(Result::err) else {
             self.accepts_markers |= has_markers;
-            self.batch_bytes_max = steps
-                .iter()
-                .map(|step| step.bytes)
-                .fold(self.batch_bytes_max, usize::max);
             return match steps.last() {
                 Some(last) if last.batch.is_some() => ReverseReply::Appended {
                     end: last.offsets.end,
@@ -90,7 +100,13 @@ impl SourceHistory {
         match steps.len() {
             1 if !has_markers && error.is_out_of_sequence() => ReverseReply::OutOfSequence,
             count => ReverseReply::Failed {
-                problem: error.to_string(),
+                problem: match refusal {
+                    Some((_, offset, code)) => format!(
+                        "the source refuses the batch at offset {offset} with {code}; nothing more is copied back \
+                         until the configs of its topic allow that batch"
+                    ),
+                    None => error.to_string(),
+                },
                 may_be_late: count > 1
                     || (has_markers && matches!(error, SourceWriteError::Indeterminate(_))),
             },
@@ -100,7 +116,7 @@ impl SourceHistory {
     /// Call this if a pipeline is not sent.
     pub fn forget(&mut self) {
         self.next.clear();
-        (self.batch_bytes_max, self.accepts_markers) = (0, false);
+        self.accepts_markers = false;
     }
 }
 
@@ -116,18 +132,22 @@ impl<B> ReversePipeline<'_, B> {
         self.history.refused.get(&batch.id) != Some(&batch.epoch)
     }
 
-    /// Adds a batch if it fits. Returns whether more may follow.
+    /// Adds a batch if it fits. Returns whether more may follow. `passes_checks` = it is known to pass the
+    /// [`SourceChecks`](crate::SourceChecks).
     pub fn push_batch(
         &mut self,
         offsets: Range<Offset>,
         producer: ProducerBatch,
-        bytes: usize,
+        passes_checks: bool,
         batch: B,
     ) -> bool {
         let history = &mut *self.history;
-        let is_expected = producer.sequence == 0 || history.next.get(&producer.id) == Some(&producer);
-        let is_certain = is_expected && bytes <= history.batch_bytes_max.max(BATCH_BYTES_MIN);
-        if !self.steps.is_empty() && (!is_certain || self.steps.len() >= self.steps_max) {
+        let is_next = history.next.get(&producer.id) == Some(&producer);
+        let is_expected = is_next || producer.sequence == 0;
+        let may_follow = self
+            .doubtful
+            .map_or(is_expected, |id| id == producer.id && is_next);
+        if !self.steps.is_empty() && (!may_follow || self.steps.len() >= self.steps_max) {
             return false;
         }
         if !producer.id.is_of_reverse_copy() {
@@ -140,13 +160,23 @@ impl<B> ReversePipeline<'_, B> {
             batch: Some(batch),
             // Below its minimum ISR, the source refuses markers. It must not accept the batches after them.
             awaits_replicas: self.markers > 0,
-            bytes,
         });
-        is_certain
+        if !passes_checks || history.has_refused_records {
+            self.doubtful = Some(producer.id);
+        }
+        // A source that does not know the producer accepts any sequence, so the refusal of a first batch fails no other.
+        if self.doubtful.is_some() {
+            is_next
+        } else {
+            is_expected
+        }
     }
 
     /// Adds markers as far as they fit. Returns whether more may follow.
     pub fn push_markers(&mut self, offsets: Range<Offset>) -> bool {
+        if self.doubtful.is_some() {
+            return false;
+        }
         let end = offsets.end.min(offsets.start + MARKERS_MAX - self.markers);
         let has_room = self.history.accepts_markers && self.steps.len() < self.steps_max;
         match self.steps.last_mut() {
@@ -156,7 +186,6 @@ impl<B> ReversePipeline<'_, B> {
                 offsets: offsets.start..end,
                 batch: None,
                 awaits_replicas: true,
-                bytes: 0,
             }),
         }
         self.markers += end - offsets.start;
@@ -172,76 +201,5 @@ impl<B> ReversePipeline<'_, B> {
             last.awaits_replicas = true;
         }
         self.steps
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn batch(id: i64, epoch: i16, sequence: i32) -> ProducerBatch {
-        ProducerBatch {
-            id: ProducerId(id),
-            epoch: ProducerEpoch(epoch),
-            sequence,
-        }
-    }
-
-    /// Copies a log with one offset for each entry: a producer, a sequence and a size, or a marker. Returns the pipelines,
-    /// with `a` for a batch with acks=all, `1` for another, and `m` for markers.
-    fn pipelines(log: &[Option<(i64, i32, usize)>]) -> Vec<String> {
-        let (mut history, mut end, mut sent) = (SourceHistory::default(), 0, Vec::new());
-        while end < log.len() as i64 {
-            let mut pipeline = history.pipeline(64);
-            let _ = (0..).zip(log).skip(end as usize).all(|(at, entry)| match *entry {
-                Some((id, sequence, bytes)) => {
-                    pipeline.push_batch(at..at + 1, batch(id, 0, sequence), bytes, ())
-                }
-                None => pipeline.push_markers(at..at + 1),
-            });
-            let steps = pipeline.finish();
-            end = steps.last().unwrap().offsets.end;
-            history.on_written(&steps, Vec::from_iter(steps.iter().map(|_| Ok(None))));
-            sent.push(String::from_iter(steps.iter().map(|step| match step.batch {
-                None => 'm',
-                Some(()) if step.awaits_replicas => 'a',
-                Some(()) => '1',
-            })));
-        }
-        sent
-    }
-
-    #[test]
-    fn only_first_and_consecutive_batches_are_pipelined() {
-        let log = [(1, 40), (1, 41), (2, 0), (1, 46), (2, 1), (1, 47)].map(|(id, at)| Some((id, at, 10)));
-        assert_eq!(pipelines(&log), ["a", "1a", "a", "1a"]);
-    }
-
-    #[test]
-    fn large_batches_and_markers_are_pipelined_once_the_source_has_accepted_one() {
-        let sizes = [100_000, 100_000, 90_000, 200_000];
-        assert_eq!(
-            pipelines(&sizes.map(|bytes| Some((1, 0, bytes)))),
-            ["a", "1a", "a"]
-        );
-        let one = Some((1, 0, 10));
-        assert_eq!(
-            pipelines(&[one, None, None, one, None, one, one, None]),
-            ["a", "m", "1maam"]
-        );
-    }
-
-    #[test]
-    fn a_refused_producer_is_not_tried_again_in_its_epoch() {
-        let mut history = SourceHistory::default();
-        assert!(
-            !history
-                .pipeline::<()>(1)
-                .keeps_producer(Some(batch(1, 0, 40)), false)
-        );
-        history.forget();
-        let later = [batch(1, 0, 42), batch(2, 0, 42), batch(1, 1, 0)];
-        let keeps = later.map(|batch| history.pipeline::<()>(1).keeps_producer(Some(batch), true));
-        assert_eq!(keeps, [false, true, true]);
     }
 }

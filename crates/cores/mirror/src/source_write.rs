@@ -60,6 +60,14 @@ impl SourceWriteError {
         }
     }
 
+    /// The error code, if the source refuses the batch's records or size. It will do so again.
+    pub(crate) fn refusal(&self) -> Option<ErrorCode> {
+        match self {
+            SourceWriteError::Invalid(code) if BATCH_ERRORS.contains(code) => Some(*code),
+            _ => None,
+        }
+    }
+
     pub(crate) fn is_out_of_sequence(&self) -> bool {
         matches!(self, SourceWriteError::Invalid(code) if SEQUENCE_ERRORS.contains(code))
     }

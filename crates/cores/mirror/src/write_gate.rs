@@ -57,6 +57,9 @@ struct GateLeadership<W, A> {
     is_held: bool,
     /// The source is known to have the records of a promoted partition before this offset.
     copied_back_end: Offset,
+    /// A reverse copy still needs the later ones.
+    copies_back: bool,
+    has_refused_transaction: bool,
 }
 
 impl MirrorRole {
@@ -111,6 +114,25 @@ impl<W, A: Copy> WriteGate<W, A> {
         }
     }
 
+    /// Sets whether this leadership has a reverse copy.
+    pub fn set_copies_back(&mut self, leader_epoch: LeaderEpoch, copies_back: bool) {
+        if let Some(led) = self.led(leader_epoch) {
+            led.copies_back = copies_back;
+        }
+    }
+
+    /// The first offset that a reverse copy may still have to read. `None` if there is no reverse copy.
+    pub fn reverse_start(&self) -> Option<Offset> {
+        let copies_back = self.leadership.as_ref().is_some_and(|led| led.copies_back);
+        copies_back.then(|| self.shared_end())
+    }
+
+    /// Whether a transactional write had to wait for the promotion since the last call. Its client retries silently.
+    pub fn take_refused_transaction(&mut self, leader_epoch: LeaderEpoch) -> bool {
+        let led = self.led(leader_epoch);
+        led.is_some_and(|led| std::mem::take(&mut led.has_refused_transaction))
+    }
+
     /// Ends a hold. Returns the waiting writes if they belong into the log now. Pass each one to [`admit`](Self::admit)
     /// again, before any new write, and call [`record_failure`](Self::record_failure) if it is not appended.
     pub fn set_role(&mut self, role: MirrorRole, leader_epoch: LeaderEpoch) -> Vec<W> {
@@ -157,6 +179,8 @@ impl<W, A: Copy> WriteGate<W, A> {
             uncopied: Vec::new(),
             is_held: false,
             copied_back_end: 0,
+            copies_back: false,
+            has_refused_transaction: false,
         };
         if let Some(mut earlier) = self.leadership.replace(Box::new(new)) {
             earlier.refuse_all();
@@ -168,6 +192,7 @@ impl<W, A: Copy> WriteGate<W, A> {
     pub fn close(&mut self, leader_epoch: LeaderEpoch) {
         if let Some(led) = self.leadership.as_mut().filter(|led| led.epoch == leader_epoch) {
             led.refuse_all();
+            led.copies_back = false;
             self.refused.append(&mut led.queue.refused);
             self.leadership.take_if(|led| !led.is_held);
         }
@@ -219,11 +244,15 @@ impl<W, A: Copy> WriteGate<W, A> {
         leader_epoch: LeaderEpoch,
         header: &WriteHeader,
     ) -> Result<WriteAdmission, ErrorCode> {
+        let is_mirroring = self.role.is_mirroring();
         if header.is_transactional {
+            if let Some(led) = self.led(leader_epoch) {
+                led.has_refused_transaction |= is_mirroring;
+            }
             // Its records, markers and offsets must all be in one cluster.
             return Err(ErrorCode::ConcurrentTransactions);
         }
-        if self.role.is_mirroring() {
+        if is_mirroring {
             check_producer_id(header)?;
         }
         match self.led(leader_epoch) {

@@ -10,6 +10,8 @@ mod offsets;
 mod partition_copy;
 mod reports;
 mod reverse;
+mod throttle;
+mod tombstones;
 mod visits;
 mod wake;
 
@@ -42,6 +44,7 @@ use offsets::OffsetsReply;
 use partition_copy::PartitionCopy;
 use reports::{ReportReply, Reports};
 use reverse::ReverseOutcome;
+use throttle::BacklogTrend;
 use wake::WokenPartitions;
 
 /// Limit for clients' writes that wait or are being forwarded.
@@ -90,6 +93,7 @@ pub(crate) struct Copier {
     leaders: SourceLeaders,
     requests_leaders: bool,
     fetchers: BTreeMap<FetcherId, Fetcher>,
+    backlog: BacklogTrend,
     /// Partitions that want to join a fetch soon.
     urgent: BTreeSet<TopicIdPartition>,
     needs_offsets: BTreeSet<TopicIdPartition>,
@@ -124,6 +128,7 @@ impl Copier {
             leaders: SourceLeaders::default(),
             requests_leaders: false,
             fetchers: BTreeMap::new(),
+            backlog: BacklogTrend::default(),
             urgent: BTreeSet::new(),
             needs_offsets: BTreeSet::new(),
             asked_for_offsets: BTreeSet::new(),

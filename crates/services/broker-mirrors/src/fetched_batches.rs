@@ -60,6 +60,10 @@ impl FetchedBatches {
         self.batches.last().map(|(_, header)| batch_identity(header))
     }
 
+    pub(crate) fn identities(&self) -> impl Iterator<Item = BatchIdentity> {
+        self.batches.iter().map(|(_, header)| batch_identity(header))
+    }
+
     /// The batches that begin at or after `offset`. `None` if there are none.
     pub(crate) fn since(&self, offset: Offset) -> Option<Bytes> {
         let mut batches = self.batches.iter();

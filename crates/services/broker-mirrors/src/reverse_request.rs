@@ -9,13 +9,13 @@ use strom_kafka_client::TopicPartition;
 use strom_kafka_client::consume::leader_offsets::LeaderOffsets;
 use strom_locks::Mutex;
 use strom_mirror::{
-    BatchIdentity, MirrorFailure, ReversePipeline, ReverseReply, ReverseRequest, SourceExtent, SourceHistory,
-    SourceOffsets,
+    BatchIdentity, MirrorFailure, ReversePipeline, ReverseReply, ReverseRequest, SourceChecks, SourceExtent,
+    SourceHistory, SourceOffsets,
 };
 use strom_records::{
-    Batch, BatchHeader, CompressionError, RecordError, Resend, ResendError, decompressed_bytes_max, resend_at,
+    Batch, CompressionError, RecordError, Resend, ResendError, decompressed_bytes_max, resend_at,
 };
-use strom_types::{ErrorCode, LeaderEpoch, Offset};
+use strom_types::{ErrorCode, LeaderEpoch, Offset, WallMs};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -69,10 +69,11 @@ impl ReversePartition {
         keeps_producer: bool,
     ) -> Result<ReverseReply, ReverseReply> {
         let (history, bytes_max) = (Arc::clone(&self.history), self.bytes_max);
+        let checks = self.writer.checks(&self.source.topic);
         let steps = self.read(move |log| {
             let mut history = history.lock();
             let mut pipeline = history.pipeline(steps_max);
-            fill(&mut pipeline, log, offset, bytes_max, keeps_producer)?;
+            fill(&mut pipeline, log, offset, bytes_max, keeps_producer, checks)?;
             Ok(pipeline.finish())
         });
         let steps = steps.await?;
@@ -197,6 +198,16 @@ fn record_at(
     Ok(None)
 }
 
+/// Whether the source is known to accept the batch's size and records.
+fn passes(checks: Option<SourceChecks>, now: WallMs, batch: &Batch, decompressed_bytes_max: usize) -> bool {
+    let has_keys = || {
+        let records = batch.records(decompressed_bytes_max);
+        records.is_ok_and(|mut records| records.all(|record| record.is_ok_and(|record| record.key.is_some())))
+    };
+    let timestamp = WallMs(batch.header.max_timestamp);
+    checks.is_some_and(|checks| checks.passes(now, batch.bytes.len(), timestamp, has_keys))
+}
+
 /// Adds what the source needs from `offset` on. May read from the disk.
 fn fill(
     pipeline: &mut ReversePipeline<'_, Bytes>,
@@ -204,6 +215,7 @@ fn fill(
     mut offset: Offset,
     bytes_max: usize,
     keeps_producer: bool,
+    checks: Option<SourceChecks>,
 ) -> Result<(), ReverseReply> {
     let unified = log.partition.unified_log();
     let start = unified.log_start_offset().map_err(unreadable)?;
@@ -215,6 +227,7 @@ fn fill(
         return Ok(());
     }
     let limit = decompressed_bytes_max(log.partition.config().max_message_bytes);
+    let now = log.partition.clock().wall();
     let stored = log.committed_batches(offset, bytes_max, BATCHES_MAX);
     for (batch, is_visible) in stored.map_err(unreadable)? {
         let keeps_producer = pipeline.keeps_producer(batch.header.producer_batch(), keeps_producer);
@@ -229,10 +242,12 @@ fn fill(
             let (may_continue, end) = match resend {
                 Resend::Gap { end } => (pipeline.push_markers(offset..end), end),
                 Resend::Records { batch, end } => {
-                    let producer = BatchHeader::parse(&batch).map_err(unreadable)?.producer_batch();
+                    let batch = Batch::whole(batch).map_err(unreadable)?;
+                    let producer = batch.header.producer_batch();
                     let producer = producer.ok_or_else(|| unreadable("a batch has no producer"))?;
+                    let is_safe = passes(checks, now, &batch, limit);
                     (
-                        pipeline.push_batch(offset..end, producer, batch.len(), batch),
+                        pipeline.push_batch(offset..end, producer, is_safe, batch.bytes),
                         end,
                     )
                 }

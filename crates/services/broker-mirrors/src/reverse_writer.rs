@@ -1,6 +1,8 @@
 //! Writes the pipelines of reverse copies to the source cluster, each of them once. A request has the batches of all
 //! partitions that wait.
 
+mod topic_checks;
+
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt::Display;
 use std::ops::Range;
@@ -13,7 +15,7 @@ use strom_kafka_client::{Client, Connection, Deadline, KafkaError, Reply, TopicP
 use strom_kafka_codec::messages::{ApiVersionsRequest, ProduceResponse, WriteTxnMarkersResponse};
 use strom_locks::Mutex;
 use strom_metadata::STROM_VERSION;
-use strom_mirror::{ReverseStep, SourceWriteError};
+use strom_mirror::{ReverseStep, SourceChecks, SourceWriteError};
 use strom_types::{Offset, ProducerBatch};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -22,6 +24,7 @@ use crate::produce_request::{
     CONNECTIONS_MAX, REPLY_MAX, REQUEST_BYTES_MAX, indeterminate, produce_request, throttle_time,
     unavailable, write_results,
 };
+use topic_checks::TopicChecks;
 
 /// A pipeline is not sent later than this, which is well within the next leader's wait for late writes.
 const QUEUED_MAX: Duration = Duration::from_secs(3);
@@ -34,6 +37,7 @@ type StepResult = Result<Option<Offset>, SourceWriteError>;
 pub(crate) struct ReverseWriter {
     client: Arc<Client>,
     brokers: Arc<Mutex<HashMap<i32, BrokerQueue>>>,
+    checks: TopicChecks,
 }
 
 #[derive(Default)]
@@ -71,11 +75,17 @@ impl ReverseWriter {
         ReverseWriter {
             client,
             brokers: Arc::default(),
+            checks: TopicChecks::default(),
         }
     }
 
     pub(crate) fn client(&self) -> &Arc<Client> {
         &self.client
+    }
+
+    /// What the source checks in the batches of a topic. `None` = unknown.
+    pub(crate) fn checks(&self, topic: &Arc<str>) -> Option<SourceChecks> {
+        self.checks.get(&self.client, topic)
     }
 
     /// Sends the steps on one connection, and returns an outcome for each one. `Err` = nothing was sent.

@@ -38,7 +38,7 @@ pub(crate) struct GroupStatus {
 }
 
 pub(crate) struct MirrorState {
-    /// As they were at the start. Read `is_standby` and `source_cluster_id` from the current image.
+    /// As they were at the start. Read the fields that `runs_with` ignores from the current image.
     pub(crate) settings: Arc<MirrorImage>,
     topic_filter: NameFilter,
     pub(crate) group_filter: NameFilter,
@@ -73,6 +73,8 @@ impl MirrorState {
         let unchanged = MirrorImage {
             is_standby: self.settings.is_standby,
             source_cluster_id: self.settings.source_cluster_id.clone(),
+            name_checks: self.settings.name_checks.clone(),
+            copies_validation: self.settings.copies_validation,
             ..settings.clone()
         };
         unchanged == *self.settings

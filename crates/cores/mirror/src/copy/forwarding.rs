@@ -83,8 +83,8 @@ impl Forwarding {
         }
     }
 
-    /// The number of new records before `source_end` that were written to the source directly.
-    pub(super) fn count_direct(&mut self, now: Mono, source_end: Offset) -> i64 {
+    /// The number of new records before `source_end` that are not known to be forwarded writes.
+    pub(super) fn count_foreign(&mut self, source_end: Offset) -> i64 {
         let from = *self.counted_end.get_or_insert(source_end);
         let in_flight = self.in_flight.iter().map(|write| write.offset_min);
         let until = in_flight.fold(source_end, Offset::min).max(from);
@@ -94,10 +94,8 @@ impl Forwarding {
         let forwarded = earlier
             .iter()
             .map(|(first, next)| (next - first.max(&from)).max(0));
-        let direct = until - from - forwarded.sum::<i64>();
         self.counted_end = Some(until);
-        // Before that time, these records may be forwarded writes whose reply was lost.
-        if now >= self.late_writes_until { direct } else { 0 }
+        until - from - forwarded.sum::<i64>()
     }
 }
 

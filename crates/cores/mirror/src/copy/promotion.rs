@@ -27,6 +27,13 @@ impl Promotion {
         (self.end, self.ask_after) = (None, at);
     }
 
+    /// Forgets an end that was reached too late to show that nobody has written since.
+    pub(super) fn expire_end(&mut self, now: Mono, log_end: Offset) {
+        if self.is_reached(log_end) && now >= self.ask_after {
+            self.end = None;
+        }
+    }
+
     pub(super) fn is_reached(&self, log_end: Offset) -> bool {
         self.end.is_some_and(|end| log_end >= end)
     }

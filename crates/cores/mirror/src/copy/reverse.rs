@@ -1,9 +1,9 @@
 //! The reverse copy: after the promotion, the leader writes new records to the source at the same offsets, so that the
 //! promotion can be reverted.
 //!
-//! A cluster assigns offsets itself, so the offset of each batch is checked. Batches that the source is certain to accept
-//! are pipelined. Offsets without visible records are filled with transaction markers, which consumers skip. The source
-//! recognizes a single repeated batch, but not a repeated marker or pipeline.
+//! A cluster assigns offsets itself, so the offset of each batch is checked. Offsets without visible records are filled
+//! with transaction markers, which consumers skip. The source recognizes a single repeated batch, but not a repeated
+//! marker or pipeline.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -51,8 +51,8 @@ pub enum ReverseReply {
     Compared { own_end: Option<Offset> },
     /// The source has the batches up to `end`.
     Appended { end: Offset },
-    /// The source has put a batch at another offset.
-    Misplaced,
+    /// The source has put a batch or a marker at another offset. Without a `cause`, another producer has written there.
+    Misplaced { cause: Option<MirrorFailure> },
     /// The source has written the markers for the offsets up to `end`.
     Filled { end: Offset },
     /// The source has refused the epoch or sequence of a single batch.
@@ -91,6 +91,8 @@ pub struct ReverseCopy {
     confirmed_end: Offset,
     /// The source has a batch of another producer.
     divergence: Option<DivergenceSearch>,
+    /// Why the logs differ, unless that is a direct write.
+    divergence_cause: Option<MirrorFailure>,
     source_start: Offset,
     /// The source may have more. `end` is asked for before the next write.
     needs_location: bool,
@@ -125,6 +127,7 @@ impl ReverseCopy {
             end: promoted,
             confirmed_end: promoted,
             divergence: None,
+            divergence_cause: None,
             source_start: 0,
             needs_location: true,
             confirmed_at: None,
@@ -224,7 +227,10 @@ impl ReverseCopy {
                 self.retry(now, "the source has not replicated its last records yet".into());
             }
             ReverseReply::Located { offsets, .. } => return self.on_located(now, log, offsets.extent),
-            ReverseReply::Misplaced => self.search_divergence(log.end),
+            ReverseReply::Misplaced { cause } => {
+                self.divergence_cause = cause;
+                self.search_divergence(log.end);
+            }
             ReverseReply::Compared { own_end } => {
                 if let Some(search) = &mut self.divergence {
                     search.on_compared(own_end);
@@ -263,9 +269,9 @@ impl ReverseCopy {
         self.divergence
             .as_ref()
             .filter(|search| search.next_offset().is_none())?;
-        self.on_unusable(MirrorFailure::DirectWrite {
-            offset: self.confirmed_end,
-        })
+        let offset = self.confirmed_end;
+        let cause = self.divergence_cause.clone();
+        self.on_unusable(cause.unwrap_or(MirrorFailure::DirectWrite { offset }))
     }
 
     fn on_located(&mut self, now: Mono, log: &CopyPosition, source: SourceExtent) -> Option<ReverseEnd> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strom_types::{Mono, Offset};
+use strom_types::{ErrorCode, Mono, Offset};
 use thiserror::Error;
 
 use super::forwarding::LAG_MAX;
@@ -30,11 +30,22 @@ pub enum MirrorFailure {
     DirectWrite { offset: Offset },
     #[error("the records from offset {offset} on were removed from the brokers before they were copied back")]
     Removed { offset: Offset },
+    #[error(
+        "the source has refused the batch at offset {offset} with {code}, and has put later ones at other offsets"
+    )]
+    Refused { offset: Offset, code: ErrorCode },
+    #[error(
+        "the source has compacted offset {offset} while this copy was behind for longer than delete.retention.ms, so \
+         it may keep deleted keys or aborted records; copy the topic again with `strom mirror recopy --force`"
+    )]
+    Compacted { offset: Offset },
 }
 
 /// What a promotion waits for.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum MirrorWait {
+    #[error("waits for a minute without direct writes to the source; {0} s so far")]
+    QuietSource(u64),
     #[error("waits for the source's end offset")]
     SourceEnd,
     #[error("waits for {0} records of the source")]
@@ -69,6 +80,8 @@ pub struct MirrorStatus {
     pub reverse_lag: Option<i64>,
     /// Time since a producer last wrote to the source directly. `None` = none has since the leadership began.
     pub written: Option<Duration>,
+    /// For how long the leader has observed the source without a record that may have been written directly.
+    pub observed: Duration,
     /// Records that producers have written to the source directly, and through this copy.
     pub direct: i64,
     pub forwarded: i64,
@@ -111,6 +124,7 @@ impl MirrorCopy {
             lag: now.since(self.complete_at.unwrap_or(self.began)),
             is_lag_unknown: self.complete_at.is_none() && now.since(self.began) <= LAG_MAX,
             written: self.written_at.map(|at| now.since(at)),
+            observed: self.observation.duration(now),
             waits_for: self.waits_for(now, log),
             problem: self.problem.clone(),
             ..self.counts()
@@ -121,10 +135,11 @@ impl MirrorCopy {
         let is_replicated = log.high_watermark >= log.end;
         let missing = match self.goal {
             MirrorGoal::Copy => return None,
-            MirrorGoal::Promote | MirrorGoal::FailOver if self.has_ended => {
-                return Some(MirrorWait::Controllers);
+            _ if self.has_ended => return Some(MirrorWait::Controllers),
+            _ if self.awaits_quiet_source(now) => {
+                return Some(MirrorWait::QuietSource(self.observation.duration(now).as_secs()));
             }
-            MirrorGoal::Promote => match &self.forwarding {
+            MirrorGoal::Promote { .. } => match &self.forwarding {
                 Some(forwarding) if now < forwarding.late_writes_until => {
                     return Some(MirrorWait::LateWrites);
                 }

@@ -7,6 +7,10 @@ use strom_types::{Mono, Offset};
 
 use super::*;
 
+const PROMOTE: MirrorGoal = MirrorGoal::Promote {
+    awaits_quiet_source: false,
+};
+
 /// The source: its batches, of which those below the high watermark are committed.
 struct Source {
     batches: Vec<BatchIdentity>,
@@ -257,7 +261,7 @@ fn run(seed: u64, rules: MirrorRules) -> (bool, bool) {
     source.commit();
     // The source is below its minimum ISR for a while. It has acknowledged records with acks=1, and may lose them.
     source.append(1);
-    copier.core.set_goal(MirrorGoal::Promote);
+    copier.core.set_goal(PROMOTE);
     copier.settle(&source);
     match random.chance(50) {
         true => source.commit(),
@@ -360,7 +364,7 @@ fn a_promotion_waits_for_transactions_and_a_failover_ends_them() {
         has_open_transaction: true,
     };
     let leader = SourceLeader { broker: 1, epoch: 1 };
-    let mut copy = MirrorCopy::new(now, MirrorGoal::Promote, None, MirrorRules::default());
+    let mut copy = MirrorCopy::new(now, PROMOTE, None, MirrorRules::default());
     let mut effects = Vec::new();
     assert!(copy.needs_offsets(now));
     copy.on_offsets(

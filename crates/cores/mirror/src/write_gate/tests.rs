@@ -216,3 +216,31 @@ fn writes_go_straight_into_the_log_only_after_the_promotion_and_without_a_hold()
     gate.hold(epoch, true);
     assert!(!gate.appends_writes(epoch));
 }
+
+#[test]
+fn a_transaction_that_waits_for_the_promotion_is_reported() {
+    let mut gate = Bench::forwarding(&[(None, "a")]).gate;
+    assert!(!gate.take_refused_transaction(EPOCH));
+    let transactional = WriteHeader {
+        is_transactional: true,
+        ..header(Some(0))
+    };
+    let admitted = gate.admit(EPOCH, &transactional, |_| Ok(None));
+    assert_eq!(admitted, Err(ErrorCode::ConcurrentTransactions));
+    assert!(gate.take_refused_transaction(EPOCH));
+    assert!(!gate.take_refused_transaction(EPOCH));
+}
+
+#[test]
+fn records_are_needed_until_they_are_copied_back_or_the_reverse_copy_ends() {
+    let mut gate = Bench::forwarding(&[]).gate;
+    gate.set_role(MirrorRole::Promoted(10), EPOCH);
+    assert_eq!(gate.reverse_start(), None, "after a failover");
+    gate.set_copies_back(EPOCH, true);
+    assert_eq!(gate.reverse_start(), Some(10));
+    gate.set_copied_back(EPOCH, 25);
+    assert_eq!(gate.reverse_start(), Some(25));
+    gate.hold(EPOCH, true);
+    gate.close(EPOCH);
+    assert_eq!(gate.reverse_start(), None);
+}

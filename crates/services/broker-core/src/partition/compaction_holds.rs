@@ -1,5 +1,5 @@
 //! Limits compaction while a backup reads a compacted log. Otherwise, records could be missing that only later ones
-//! replace, which do not belong to the restore point. A reverse copy that is behind does the same.
+//! replace, which do not belong to the restore point.
 
 use std::sync::Arc;
 

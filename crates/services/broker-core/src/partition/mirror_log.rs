@@ -11,7 +11,7 @@ use strom_types::{ErrorCode, LeaderEpoch, Offset};
 use thiserror::Error;
 
 use super::produce::AppendOptions;
-use super::{Ack, CompactionHold, Inner, Partition, PartitionRead, Source, Wake, WakeAt};
+use super::{Ack, Inner, Partition, PartitionRead, Source, Wake, WakeAt};
 use crate::broker_context::PartitionEvent;
 
 /// Access to the log in one leadership.
@@ -132,11 +132,6 @@ impl MirrorLog<'_> {
             batches.push((batch, !is_aborted && !header.is_control()));
         }
         Ok(batches)
-    }
-
-    /// Keeps compaction away from the records at and after `offset`.
-    pub fn hold_compaction(&self, offset: Offset) -> CompactionHold {
-        self.partition.compaction_holds.hold(offset)
     }
 
     /// Appends batches of the source at their own offsets. They must have the epoch of this leadership.

@@ -65,6 +65,15 @@ impl MirrorWrites {
         self.gate.role()
     }
 
+    /// The first offset that retention and compaction should keep for a reverse copy. The live cluster comes first, so a
+    /// full disk ends that.
+    pub(super) fn kept_from(&self, log: &Log) -> Offset {
+        let start = self.gate.reverse_start();
+        start
+            .filter(|_| !log.tiered().disk_is_full())
+            .unwrap_or(Offset::MAX)
+    }
+
     pub(super) fn admit_marker(
         &self,
         leader_epoch: LeaderEpoch,
@@ -207,6 +216,18 @@ impl MirrorLog<'_> {
     pub fn set_copied_back(&self, end: Offset) {
         let mirror = &mut self.partition.inner.lock().mirror;
         mirror.gate.set_copied_back(self.leader_epoch, end);
+    }
+
+    /// See [`WriteGate::set_copies_back`].
+    pub fn set_copies_back(&self, copies_back: bool) {
+        let mirror = &mut self.partition.inner.lock().mirror;
+        mirror.gate.set_copies_back(self.leader_epoch, copies_back);
+    }
+
+    /// See [`WriteGate::take_refused_transaction`].
+    pub fn take_refused_transaction(&self) -> bool {
+        let mirror = &mut self.partition.inner.lock().mirror;
+        mirror.gate.take_refused_transaction(self.leader_epoch)
     }
 
     /// Fails unless this replica could append a write in this leadership now.

@@ -175,9 +175,13 @@ impl Partition {
     /// The offset up to which the log may be compacted: everything before it is committed, and its transactions have
     /// ended. `None` while the log is out of service or has not been read since the start.
     pub fn compactable_end(&self) -> Option<Offset> {
-        let high_watermark = self.inner.lock().replica.deletable_end();
+        let inner = self.inner.lock();
+        let kept_from = inner.mirror.kept_from(&self.log.local());
+        let high_watermark = inner.replica.deletable_end();
+        drop(inner);
         let is_loaded = self.log.local().is_loaded();
         let stable = is_loaded.then(|| self.log.last_stable_offset(high_watermark).ok())??;
-        Some(stable.min(self.compaction_holds.end().unwrap_or(stable)))
+        let held_from = self.compaction_holds.end().unwrap_or(stable);
+        Some(stable.min(held_from).min(kept_from))
     }
 }

@@ -12,6 +12,8 @@ use crate::broker_context::BrokerContext;
 const BACKUP_DELAY_MS: i64 = 3_600_000;
 /// But at most for this fraction of `retention.ms`, and for this fraction of `retention.bytes`.
 const BACKUP_DELAY_FRACTION: u8 = 4;
+/// A reverse copy may double the retention, or extend it by this time if that is more.
+const REVERSE_DELAY_MS_MIN: i64 = 3_600_000;
 /// Deletes all segments up to a given offset.
 const KEEP_NOTHING: Retention = Retention {
     ms: None,
@@ -29,6 +31,8 @@ struct RetentionLimits {
     unconfirmed_end: Offset,
     /// What is deleted even if it is not uploaded for a backup yet.
     keep_at_most: Option<Retention>,
+    /// The records from this offset on are not copied back to the source of a mirror yet, so they are kept longer.
+    kept_from: Offset,
     /// Only complete segments can be uploaded, so the active one is completed when all its records are due.
     needs_upload: bool,
     /// `local.retention.ms` of a tiered log, which also applies to the time of a segment's last write. So a record with
@@ -97,6 +101,7 @@ impl RetentionLimits {
             },
             unconfirmed_end,
             keep_at_most: backed_up_end.map(|_| with_backup_delay(keep)),
+            kept_from: inner.mirror.kept_from(&log.local()),
             needs_upload: is_tiered || backed_up_end.is_some(),
             last_write_ms_max: keep.ms.filter(|_| is_tiered),
             high_watermark,
@@ -147,13 +152,23 @@ impl RetentionLimits {
     /// Requests the new log start offset, and returns it. `expired_end` is from
     /// [`expired_by_last_write`](Self::expired_by_last_write).
     fn retain(&self, log: &Log, expired_end: Option<Offset>, now: WallMs) -> Option<Offset> {
-        let start = log.retain(self.keep, self.end, now);
-        let overdue = |keep| log.retain(keep, self.high_watermark, now);
-        let expired = |end: Offset| log.retain(KEEP_NOTHING, end.min(self.end), now);
         let expired_end = expired_end.filter(|_| self.last_write_ms_max.is_some());
-        start
-            .max(self.keep_at_most.and_then(overdue))
-            .max(expired_end.and_then(expired))
+        let deletions = self.deletions(expired_end).into_iter();
+        deletions
+            .filter_map(|(keep, end)| log.retain(keep, end, now))
+            .max()
+    }
+
+    /// Each retention that applies, and the offset below which it does.
+    fn deletions(&self, expired_end: Option<Offset>) -> Vec<(Retention, Offset)> {
+        let overdue = self.keep_at_most.map(|keep| (keep, self.high_watermark));
+        let mut deletions = Vec::new();
+        for (keep, end) in [Some((self.keep, self.end)), overdue].into_iter().flatten() {
+            deletions.push((keep, end.min(self.kept_from)));
+            deletions.extend((self.kept_from < end).then(|| (with_reverse_delay(keep), end)));
+        }
+        deletions.extend(expired_end.map(|end| (KEEP_NOTHING, end.min(self.end).min(self.kept_from))));
+        deletions
     }
 }
 
@@ -175,6 +190,13 @@ fn retention(config: &TopicConfig, is_tiered: bool) -> Retention {
     }
 }
 
+fn with_reverse_delay(keep: Retention) -> Retention {
+    Retention {
+        ms: keep.ms.map(|ms| ms.saturating_add(ms.max(REVERSE_DELAY_MS_MIN))),
+        bytes: keep.bytes.map(|bytes| bytes.saturating_mul(2)),
+    }
+}
+
 fn with_backup_delay(keep: Retention) -> Retention {
     let more_bytes = |bytes: u64| bytes.saturating_add(bytes / u64::from(BACKUP_DELAY_FRACTION));
     let delay_ms = |ms: i64| BACKUP_DELAY_MS.min(ms / i64::from(BACKUP_DELAY_FRACTION));
@@ -187,6 +209,36 @@ fn with_backup_delay(keep: Retention) -> Retention {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn records_that_are_not_copied_back_are_kept_longer() {
+        let deletions = |kept_from| {
+            let keep = Retention {
+                ms: Some(1_000),
+                bytes: Some(500),
+            };
+            let limits = RetentionLimits {
+                keep,
+                end: 100,
+                kept_from,
+                ..RetentionLimits::default()
+            };
+            let deletions = limits.deletions(Some(90)).into_iter();
+            Vec::from_iter(deletions.map(|(keep, end)| (keep.ms, keep.bytes, end)))
+        };
+        assert_eq!(
+            deletions(Offset::MAX),
+            [(Some(1_000), Some(500), 100), (None, Some(0), 90)]
+        );
+        assert_eq!(
+            deletions(40),
+            [
+                (Some(1_000), Some(500), 40),
+                (Some(3_601_000), Some(1_000), 100),
+                (None, Some(0), 40)
+            ]
+        );
+    }
 
     #[test]
     fn only_local_copies_of_a_mirror_expire() {

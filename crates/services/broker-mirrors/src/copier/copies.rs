@@ -81,6 +81,7 @@ impl Copier {
         );
         if forwards {
             copy.log().open_writes(&self.write_memory, wake());
+            copy.keep_records();
         }
         self.copies.entry(key).or_insert(copy).core.is_beginning()
     }
@@ -95,8 +96,7 @@ impl Copier {
             for (&index, state) in partitions {
                 let leads = state.leader == Some(self.broker.id());
                 let key = TopicIdPartition::new(mirrored.id, index);
-                let copies_back = self.mirror.settings.forwards_writes && !mirrored.is_failed_over;
-                let wanted = CopyGoal::of(mirrored.partition(index), mirrored.epoch, copies_back);
+                let wanted = CopyGoal::of(mirrored, index, self.mirror.settings.forwards_writes);
                 if let (true, Some(wanted)) = (leads, wanted)
                     && let Some(partition) = self.broker.partitions().get(key)
                 {

@@ -12,6 +12,7 @@ use tokio::task::yield_now;
 
 use super::fetch_session::WantedFetch;
 use super::fetcher::FetcherId;
+use super::tombstones::tombstone_retention;
 use super::{Copier, Reply};
 use crate::fetched_batches::{FetchFault, FetchedBatches};
 use crate::produce_request::{error_code, throttle_time};
@@ -216,34 +217,26 @@ impl Copier {
         data: PartitionData,
         has_records: bool,
     ) -> Option<()> {
-        let (now, code, records) = (
-            self.now(),
-            error_code(data.error_code),
-            data.records.unwrap_or_default(),
-        );
+        let (now, code) = (self.now(), error_code(data.error_code));
+        let records = data.records.unwrap_or_default();
         let quota = &self.broker.context().replication_quotas().mirror;
         if quota.is_limited() {
             quota.record(records.len());
         }
-        let known = self
-            .fetchers
-            .get_mut(&id)?
-            .session
-            .partitions
-            .get_mut(partition)?;
-        let (requested, extent) = (
-            known.requested,
-            SourceExtent {
-                // The oldest versions return -1.
-                start: data.log_start_offset.max(0),
-                end: data.high_watermark,
-            },
-        );
+        let session = &mut self.fetchers.get_mut(&id)?.session;
+        let known = session.partitions.get_mut(partition)?;
+        let requested = known.requested;
+        let extent = SourceExtent {
+            // The oldest versions return -1.
+            start: data.log_start_offset.max(0),
+            end: data.high_watermark,
+        };
         known.extent = code.is_none().then_some(extent);
         self.changed.insert(requested.key);
         let copy = self.copies.get_mut(&requested.key);
         let copy = copy.filter(|copy| copy.fetch == Some((id, requested)))?;
         copy.fetched_at = now;
+        let tombstones = tombstone_retention(&self.broker.metadata().image(), &copy.partition);
         let (position, core, mut effects) = (copy.position()?, copy.core.copy()?, Vec::new());
         let fetched = match code {
             ErrorCode::None => FetchedBatches::check(&records),
@@ -253,9 +246,8 @@ impl Copier {
             }
             code => {
                 self.leaders.forget(&partition.topic);
-                Err(FetchFault::Passing(format!(
-                    "the source does not return records: {code}"
-                )))
+                let problem = format!("the source does not return records: {code}");
+                Err(FetchFault::Passing(problem))
             }
         };
         match &fetched {
@@ -269,6 +261,10 @@ impl Copier {
                         .last()
                         .map_or(requested.offset, |last| last.last_offset + 1),
                 };
+                if let Some(tombstones) = tombstones {
+                    let batches = fetched.identities();
+                    core.check_gaps(now, (&position, extent), tombstones, batches, &mut effects);
+                }
                 core.on_fetched(now, &position, &described, &mut effects);
             }
             Err(FetchFault::Passing(problem)) => core.on_unavailable(now, problem.clone()),

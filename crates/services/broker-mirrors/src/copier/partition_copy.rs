@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strom_broker_core::partition::{CompactionHold, MirrorLog, Partition, Wake};
+use strom_broker_core::partition::{MirrorLog, Partition, Wake};
 use strom_kafka_client::TopicPartition;
 use strom_locks::Mutex;
-use strom_metadata::MirrorPartitionState;
+use strom_metadata::{MirrorPartitionState, MirrorTopicImage};
 use strom_mirror::{CopyPosition, MirrorGoal, MirrorRules, MirroredPartition, PartitionGoal, SourceHistory};
 use strom_records::with_leader_epoch;
 use strom_types::{LeaderEpoch, Mono, Offset};
@@ -17,8 +17,8 @@ use super::wake::PartitionWake;
 use crate::fetched_batches::FetchedBatches;
 use crate::status::PartitionStatus;
 
-/// Compaction waits for a reverse copy that is further behind. Each removed record would cost the source a marker.
-const COMPACTED_LAG_MAX: Duration = Duration::from_secs(2);
+/// For how long operators see that a transactional write was refused. Its client retries much sooner.
+const REFUSAL_SHOWN: Duration = Duration::from_secs(30);
 
 /// What the metadata wants of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,25 +42,30 @@ pub(super) struct PartitionCopy {
     pub(super) write_problem: Option<String>,
     wake: Arc<PartitionWake>,
     is_held: bool,
-    compaction: Option<CompactionHold>,
+    transaction_refused_at: Option<Mono>,
 }
 
 impl CopyGoal {
     /// `None` if there is nothing to do any more.
-    pub(super) fn of(state: &MirrorPartitionState, topic_epoch: i32, copies_back: bool) -> Option<Self> {
-        let after_promotion = |promoted, reverts| match copies_back {
+    pub(super) fn of(topic: &MirrorTopicImage, partition: i32, forwards_writes: bool) -> Option<Self> {
+        let after_promotion = |promoted, reverts| match forwards_writes && !topic.is_failed_over {
             true => PartitionGoal::CopyBack { promoted, reverts },
             false => PartitionGoal::Watch(promoted),
         };
-        let goal = match *state {
+        let goal = match *topic.partition(partition) {
             MirrorPartitionState::Copying => PartitionGoal::Follow(MirrorGoal::Copy),
-            MirrorPartitionState::Promoting => PartitionGoal::Follow(MirrorGoal::Promote),
+            MirrorPartitionState::Promoting => PartitionGoal::Follow(MirrorGoal::Promote {
+                awaits_quiet_source: topic.awaits_quiet_source,
+            }),
             MirrorPartitionState::FailingOver => PartitionGoal::Follow(MirrorGoal::FailOver),
             MirrorPartitionState::Promoted(offset) => after_promotion(offset, false),
             MirrorPartitionState::Reverting(offset) => after_promotion(offset, true),
             MirrorPartitionState::Failed(_) | MirrorPartitionState::Diverged(..) => return None,
         };
-        Some(CopyGoal { topic_epoch, goal })
+        Some(CopyGoal {
+            topic_epoch: topic.epoch,
+            goal,
+        })
     }
 }
 
@@ -93,7 +98,7 @@ impl PartitionCopy {
             write_problem: None,
             wake,
             is_held: false,
-            compaction: None,
+            transaction_refused_at: None,
         }
     }
 
@@ -103,6 +108,7 @@ impl PartitionCopy {
         self.core.follow(now, wanted.goal);
         (self.wanted, self.write_problem) = (wanted, None);
         self.apply_hold();
+        self.keep_records();
         self.core.is_beginning() && !was_beginning
     }
 
@@ -114,12 +120,20 @@ impl PartitionCopy {
         }
     }
 
-    /// Call this regularly with the current lag.
-    pub(super) fn hold_compaction(&mut self, lag: Duration) {
-        let behind = self.core.reverse().filter(|_| lag > COMPACTED_LAG_MAX);
-        self.compaction = behind
-            .map(|reverse| reverse.end())
-            .map(|end| self.log().hold_compaction(end));
+    /// Makes retention and compaction wait for a reverse copy. Call this when the goal has changed.
+    pub(super) fn keep_records(&self) {
+        let copies_back = matches!(self.wanted.goal, PartitionGoal::CopyBack { .. });
+        self.log().set_copies_back(copies_back);
+    }
+
+    /// Whether a transactional producer waits for the promotion. Call this regularly.
+    pub(super) fn refuses_transactions(&mut self, now: Mono) -> bool {
+        if self.log().take_refused_transaction() {
+            self.transaction_refused_at = Some(now);
+        }
+        let follows_source = matches!(self.wanted.goal, PartitionGoal::Follow(_));
+        (self.transaction_refused_at).take_if(|at| !follows_source || now.since(*at) >= REFUSAL_SHOWN);
+        self.transaction_refused_at.is_some()
     }
 
     /// Wakes the copier when the high watermark has passed the records that are not replicated, or the next ones of a

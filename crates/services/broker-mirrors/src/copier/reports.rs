@@ -1,4 +1,4 @@
-//! Reports to the controllers which partitions are promoted or reverted, or have failed.
+//! Reports to the controllers which partitions are complete, promoted or reverted, or have failed.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use strom_grpc_client::{CallError, RetrySafety};
 use strom_metadata::MirrorPartitionState;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
+use strom_types::WallMs;
 use tracing::warn;
 
 use super::partition_copy::PartitionCopy;
@@ -31,14 +32,33 @@ pub(super) struct ReportReply {
 
 impl Reports {
     pub(super) fn push(&mut self, copy: &PartitionCopy, state: &MirrorPartitionState) {
-        let key = copy.partition.key();
         self.waiting.push(v1::MirrorPartitionReport {
-            topic_id: topic_id_bytes(key.topic_id),
-            partition: key.partition,
-            leader_epoch: copy.leader_epoch.get(),
             state: Some(state.to_proto()),
-            topic_epoch: copy.wanted.topic_epoch,
+            ..empty_report(copy)
         });
+    }
+
+    /// The copy has what the source had at this time.
+    pub(super) fn push_complete(&mut self, copy: &PartitionCopy, time: WallMs) {
+        self.waiting.push(v1::MirrorPartitionReport {
+            complete_ms: time.0.max(1),
+            ..empty_report(copy)
+        });
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && !self.is_sending
+    }
+}
+
+fn empty_report(copy: &PartitionCopy) -> v1::MirrorPartitionReport {
+    let key = copy.partition.key();
+    v1::MirrorPartitionReport {
+        topic_id: topic_id_bytes(key.topic_id),
+        partition: key.partition,
+        leader_epoch: copy.leader_epoch.get(),
+        topic_epoch: copy.wanted.topic_epoch,
+        ..Default::default()
     }
 }
 

@@ -1,8 +1,10 @@
 //! Gives partitions their turn. One without work costs nothing between two sweeps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
+use strom_mirror::FetchLane;
 use strom_types::TopicIdPartition;
 
 use super::Copier;
@@ -17,6 +19,10 @@ const SWITCH_TICK: Duration = Duration::from_millis(5);
 const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(500);
 const SWEEP_INTERVAL_MAX: Duration = Duration::from_secs(5);
 const SWEEP_INTERVAL_PER_PARTITION: Duration = Duration::from_micros(500);
+
+const TRANSACTIONS_WAIT: &str =
+    "a transactional producer waits until the topic is promoted; transactions are not forwarded";
+const THROTTLE_TOO_LOW: &str = "the copy does not catch up; raise mirror.replication.throttled.rate";
 
 impl Copier {
     /// Visits the partitions that have changed or are due. Returns when to call this again.
@@ -40,6 +46,7 @@ impl Copier {
                 SWEEP_INTERVAL_PER_PARTITION * u32::try_from(self.copies.len()).unwrap_or(u32::MAX);
             self.sweep_at = now + interval.clamp(SWEEP_INTERVAL_MIN, SWEEP_INTERVAL_MAX);
             self.publish();
+            self.report_completeness();
         }
         match self.switching.is_empty() && self.changed.is_empty() {
             true => TICK,
@@ -102,11 +109,18 @@ impl Copier {
     fn publish(&mut self) {
         let now = self.now();
         let (mut statuses, mut problems) = (Vec::with_capacity(self.copies.len()), BTreeMap::new());
+        let (mut transactional, mut backlog, mut backlog_records) = (BTreeSet::new(), BTreeSet::new(), 0_i64);
         for (key, copy) in &mut self.copies {
             let Some(status) = copy.status(now) else {
                 continue;
             };
-            copy.hold_compaction(status.copy.lag);
+            if copy.refuses_transactions(now) {
+                transactional.insert(Arc::clone(&status.topic));
+            }
+            if (copy.core.copy()).is_some_and(|core| core.fetch_lane(now) == FetchLane::Backlog) {
+                backlog.insert(Arc::clone(&status.topic));
+                backlog_records = backlog_records.saturating_add(status.lag_records().unwrap_or(0));
+            }
             let of_reverse = copy.core.reverse().and(status.copy.problem.as_ref());
             if let Some(problem) = of_reverse.or(copy.write_problem.as_ref()) {
                 problems.insert(status.topic.to_string(), problem.clone());
@@ -117,8 +131,19 @@ impl Copier {
             let problem = "a quota of the source cluster throttles the mirror's fetches";
             problems.insert(String::new(), problem.to_owned());
         }
+        let throttle = &self.broker.context().replication_quotas().mirror;
+        if !self
+            .backlog
+            .is_stalled(now, backlog_records, throttle.exceeded_until().is_some())
+        {
+            backlog.clear();
+        }
+        let mut problems = Vec::from_iter(problems);
+        for (topics, problem) in [(transactional, TRANSACTIONS_WAIT), (backlog, THROTTLE_TOO_LOW)] {
+            problems.extend(topics.iter().map(|topic| (topic.to_string(), problem.to_owned())));
+        }
         let mirror = &self.mirror;
         mirror.set_statuses(BTreeMap::from_iter(statuses));
-        (mirror.problems).set(&mirror.settings.name, Reporter::Writes, Vec::from_iter(problems));
+        (mirror.problems).set(&mirror.settings.name, Reporter::Writes, problems);
     }
 }

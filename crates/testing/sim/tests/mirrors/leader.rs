@@ -13,6 +13,9 @@ use crate::mirrors::source::{Answer, Call, Request};
 
 /// Up to five writes without a producer id are merged.
 const MERGED_BYTES_MAX: usize = 5;
+const PROMOTE: MirrorGoal = MirrorGoal::Promote {
+    awaits_quiet_source: false,
+};
 
 /// The partition's state in the metadata.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -100,7 +103,7 @@ impl Leader {
         };
         let (role, goal) = match state {
             State::Copying => (MirrorRole::Forwarding, PartitionGoal::Follow(MirrorGoal::Copy)),
-            State::Promoting => (MirrorRole::Forwarding, PartitionGoal::Follow(MirrorGoal::Promote)),
+            State::Promoting => (MirrorRole::Forwarding, PartitionGoal::Follow(PROMOTE)),
             State::Promoted(offset) => back(offset, false),
             State::Reverting(offset) => back(offset, true),
             State::Ended(_) => return,
@@ -268,7 +271,7 @@ impl Leader {
                             producer: Some(producer),
                             ..*batch
                         };
-                        pipeline.push_batch(batch.base..batch.end(), producer, 1, sent)
+                        pipeline.push_batch(batch.base..batch.end(), producer, true, sent)
                     });
                 Request::Reverse(pipeline.finish())
             }
