@@ -52,7 +52,9 @@ pub use key::{ClusterSetting, Effect, Granularity, Importance, Key, RetiredKey, 
 pub use kind::Kind;
 pub use layers::{BrokerLayers, ConfigMap, Source};
 pub use loggers::{LOGGER_PREFIX, describe_loggers, log_directives, validate_logger};
-pub use mirrored::{ConfigCopy, Omission, SourceConfig, copy_configs};
+pub use mirrored::{
+    ConfigCopy, FORMER_TOPIC_IDS, Omission, SourceConfig, copy_configs, copy_validation, former_topic_ids,
+};
 pub use object_store::{ObjectStoreService, ObjectStoreUrl};
 pub use offset_reset::OffsetReset;
 pub use placement::{

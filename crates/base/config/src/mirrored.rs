@@ -10,10 +10,15 @@ use self::nearest::nearest_value;
 use crate::key::Key;
 use crate::layers::ConfigMap;
 use crate::registry::registry;
-use crate::schemas::SCHEMA_REGISTRY;
+use crate::schemas::{SCHEMA_REGISTRY, is_schema_config};
 use crate::scope::Scope;
 use crate::value::is_true;
 
+/// Topic config: the ids that the same records had in other clusters, separated by commas. The nearest cluster is first.
+pub const FORMER_TOPIC_IDS: &str = "strom.former.topic.ids";
+const FORMER_IDS_MAX: usize = 16;
+/// The length of a UUID with hyphens.
+const ID_BYTES: usize = 36;
 /// Configs of the copy itself: its replicas and how they are stored.
 const LOCAL: &[&str] = &[
     "min.insync.replicas",
@@ -23,7 +28,8 @@ const LOCAL: &[&str] = &[
     "file.delete.delay.ms",
     "preallocate",
 ];
-/// Tiered storage has other settings here. Schema validation would reject all records if the schemas are not here, too.
+/// Tiered storage has other settings here. Schema validation would reject all records if the schemas are not here, too, so
+/// [`copy_validation`] handles it.
 const LOCAL_PREFIXES: &[&str] = &["confluent.", "remote.", "local.", "strom."];
 /// Configs that change what consumers find in a topic. They are copied even if the source topic has the default of its
 /// cluster.
@@ -124,6 +130,38 @@ pub fn copy_configs(
         topic.fit_tiered_storage();
     }
     topic.copies
+}
+
+/// What the copy gets for the configs of schema validation, if its mirror copies them. With a value that is not known
+/// here, such as a custom strategy, valid records could be rejected. Nothing is copied then.
+pub fn copy_validation(source: &[SourceConfig<'_>]) -> BTreeMap<String, ConfigCopy> {
+    let configs = source
+        .iter()
+        .filter(|config| is_schema_config(config.key) && config.key != SCHEMA_REGISTRY);
+    let copies = configs.filter_map(|config| {
+        let key = registry().get(Scope::Topic, config.key)?;
+        let copy = match config.value.is_none() || (!config.is_own && config.value == key.default) {
+            true => ConfigCopy::Omitted(Omission::Default),
+            false => nearest_value(key, config.value),
+        };
+        Some((config.key.to_owned(), copy))
+    });
+    let mut copies: BTreeMap<String, ConfigCopy> = copies.collect();
+    let invalid = ConfigCopy::Omitted(Omission::Invalid);
+    if copies.values().any(|copy| *copy == invalid) {
+        for copy in copies.values_mut() {
+            *copy = ConfigCopy::Omitted(Omission::Local);
+        }
+    }
+    copies
+}
+
+/// The [`FORMER_TOPIC_IDS`] of a copy, from the id of its source topic and that topic's own value.
+pub fn former_topic_ids(source_id: &str, inherited: &str) -> String {
+    let inherited = inherited.split(',').map(str::trim);
+    let inherited = inherited.filter(|id| id.len() == ID_BYTES && *id != source_id);
+    let ids = std::iter::once(source_id).chain(inherited);
+    Vec::from_iter(ids.take(FORMER_IDS_MAX)).join(",")
 }
 
 /// Today's keys with the value of the key that they replace. Kafka 3.6 to 3.9 have all three, and use the old one

@@ -112,6 +112,13 @@ pub(crate) const MOVES_LEVEL: i32 = 10;
 /// Deleted records stay in the trash. Older processes cannot read its records, and older brokers would not purge it.
 pub const TRASH_LEVEL: i32 = 10;
 
+/// Mirrors reserve the names of topics, wait for a quiet source, and store when their copies were complete. Older
+/// processes would ignore these fields.
+pub const MIRROR_CHECKS_LEVEL: i32 = 10;
+
+/// Coordinators store the offsets that a group has in the source cluster of a mirror, and gateways read delivery states.
+pub const MIRRORED_GROUPS_LEVEL: i32 = 10;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

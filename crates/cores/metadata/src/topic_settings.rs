@@ -1,12 +1,14 @@
 //! Topic configs that the controller uses, resolved from the image and the static configuration.
 
 use strom_config::{
-    BrokerLayers, ConfigError, ConfigMap, Effective, SCHEMA_REGISTRY, SchemaValidation, is_schema_config,
+    BrokerLayers, ConfigError, ConfigMap, Effective, FORMER_TOPIC_IDS, SCHEMA_REGISTRY, SchemaValidation,
+    is_schema_config,
 };
 use strom_types::TopicId;
 
 use crate::features::{
-    BALANCER_LEVEL, OWN_RACK_TOPICS_LEVEL, SCHEMA_REGISTRY_LEVEL, STROM_VERSION, TRASH_LEVEL,
+    BALANCER_LEVEL, MIRROR_CHECKS_LEVEL, OWN_RACK_TOPICS_LEVEL, SCHEMA_REGISTRY_LEVEL, STROM_VERSION,
+    TRASH_LEVEL,
 };
 use crate::image::{ConfigResource, DynamicConfigs, Image, is_true};
 
@@ -157,7 +159,10 @@ pub(crate) fn config_above_level(own: &ConfigMap, level: i32) -> Option<(&str, i
 
 /// Fails if a topic's own configs need a higher feature level.
 pub(crate) fn check_topic_level(image: &Image, own: &ConfigMap) -> Result<(), ConfigError> {
-    match config_above_level(own, image.feature_level()) {
+    // A downgrade removes this config itself.
+    let former_ids = own.contains_key(FORMER_TOPIC_IDS) && image.feature_level() < MIRROR_CHECKS_LEVEL;
+    let former_ids = former_ids.then_some((FORMER_TOPIC_IDS, MIRROR_CHECKS_LEVEL));
+    match config_above_level(own, image.feature_level()).or(former_ids) {
         Some((key, level)) => Err(ConfigError::Conflict(format!(
             "{key} needs {STROM_VERSION} {level} as a topic config. Raise the level: strom features upgrade"
         ))),

@@ -1,7 +1,8 @@
 //! Runs the mirrors of the cluster's metadata on this broker.
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use strom_broker_core::broker::Broker;
@@ -18,14 +19,19 @@ use strom_proto::v1;
 use strom_tasks::Shutdown;
 use strom_types::{ErrorCode, Offset};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 use tracing::info;
 
 use crate::copier::Copier;
 use crate::groups::GroupCopier;
 use crate::metrics::MirrorCollector;
 use crate::running::{RunningMirror, RunningMirrors};
+use crate::source::SourceCluster;
 use crate::state::MirrorState;
 use crate::topics::TopicFollower;
+
+/// The gateway waits a little longer for the result.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -89,12 +95,7 @@ impl BrokerMirrors {
     }
 
     fn start(&self, settings: &Arc<MirrorImage>, tasks: &mut JoinSet<()>) -> RunningMirror {
-        let folder = self.broker.config().settings.text("strom.mirror.config.dir");
-        let state = MirrorState::new(
-            settings,
-            Path::new(&folder.unwrap_or_default()),
-            images(self.broker.metadata()),
-        );
+        let state = MirrorState::new(settings, &self.folder(), images(self.broker.metadata()));
         let state = Arc::new(state);
         let (mirror, broker) = (|| Arc::clone(&state), || self.broker.clone());
         let work: [BoxFuture<'static, ()>; 3] = [
@@ -105,6 +106,23 @@ impl BrokerMirrors {
         RunningMirror {
             tasks: work.into_iter().map(|task| tasks.spawn(task)).collect(),
             state,
+        }
+    }
+
+    /// The folder with the mirrors' files.
+    fn folder(&self) -> PathBuf {
+        let folder = self.broker.config().settings.text("strom.mirror.config.dir");
+        PathBuf::from(folder.unwrap_or_default())
+    }
+
+    /// Connects to the source of a mirror, which need not exist yet.
+    pub async fn check_source(&self, mirror: &str) -> v1::CheckSourceReply {
+        let source = SourceCluster::new(&self.folder(), &Arc::from(mirror), images(self.broker.metadata()));
+        let problem = reach(mirror, &source).await.err();
+        let cluster_id = source.identity.cluster_id();
+        v1::CheckSourceReply {
+            problem: problem.unwrap_or_default(),
+            source_cluster_id: cluster_id.as_deref().unwrap_or_default().to_owned(),
         }
     }
 
@@ -148,10 +166,22 @@ impl BrokerMirrors {
     }
 }
 
+/// One attempt, so that the error is its reason and not a timeout.
+async fn reach(mirror: &str, source: &SourceCluster) -> Result<(), String> {
+    if mirror.contains(std::path::is_separator) {
+        return Err("the name of the mirror is invalid".to_owned());
+    }
+    let client = source.client()?;
+    match timeout(CHECK_TIMEOUT, client.metadata_once(Some(&[]), client.deadline())).await {
+        Ok(answer) => answer.map(drop).map_err(|error| error.to_string()),
+        Err(_) => Err(format!("there is no answer within {CHECK_TIMEOUT:?}")),
+    }
+}
+
 #[tonic::async_trait]
 impl GroupAdmission for BrokerMirrors {
     /// A group of a mirrored cluster begins here with its last offsets there, once it has no members there any more.
-    async fn admit(&self, group: &str, member: &str) -> Result<(), ErrorCode> {
+    async fn admit(&self, group: &str, member: &str, is_consumer: bool) -> Result<(), ErrorCode> {
         let mut gates = Vec::new();
         for mirror in self.broker.metadata().image().mirrors().iter() {
             let running = self.running.read();
@@ -177,7 +207,8 @@ impl GroupAdmission for BrokerMirrors {
         }
         // Other members here prove nothing: they may have stopped without leaving, before the group went back.
         for mirror in gates {
-            mirror.gate.pass(group, || self.broker.clock().mono()).await?;
+            let now = || self.broker.clock().mono();
+            mirror.gate.pass(group, is_consumer, now).await?;
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 //! this for each mirror.
 
 mod configs;
+mod name_checks;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,18 +10,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use strom_broker_core::broker::Broker;
-use strom_config::{ConfigMap, Effective};
+use strom_config::{ConfigMap, Effective, FORMER_TOPIC_IDS};
 use strom_grpc_client::RetrySafety;
 use strom_kafka_client::admin::configs::ConfigEntry;
 use strom_kafka_client::{Client, TopicView};
 use strom_metadata::MirrorPartitionState::{Copying, Promoting};
-use strom_metadata::{ConfigResource, Image, MirrorTopicImage, STANDBY_MIRRORS_LEVEL, TopicImage};
+use strom_metadata::{
+    ConfigResource, Image, MIRROR_CHECKS_LEVEL, MirrorTopicImage, STANDBY_MIRRORS_LEVEL, TopicImage,
+};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_tasks::random_id;
 use strom_types::{Mono, TopicId};
-use tokio::time::sleep;
+use tokio::time::timeout;
 
+use self::name_checks::NameChecks;
 use crate::problems::Reporter;
 use crate::state::MirrorState;
 
@@ -42,6 +46,7 @@ pub(crate) struct TopicFollower {
     /// The configs of the source's topics, and when they were read.
     configs: SourceConfigs,
     configs_read: Option<Mono>,
+    name_checks: NameChecks,
 }
 
 /// A topic of the source, and its copy if there is one.
@@ -80,14 +85,18 @@ impl TopicFollower {
             broker,
             configs: BTreeMap::new(),
             configs_read: None,
+            name_checks: NameChecks::default(),
         }
     }
 
     /// Runs until it is dropped.
     pub(crate) async fn run(mut self) {
         loop {
+            let (image, now) = (self.broker.metadata().image(), self.broker.clock().mono());
+            let wanted = self.name_checks.update(&image, &self.mirror.settings.name, now);
+            drop(image);
             let problems = match self.is_responsible() {
-                true => match self.follow().await {
+                true => match self.follow(&wanted).await {
                     Ok(problems) => problems,
                     Err(problem) => vec![(String::new(), problem)],
                 },
@@ -96,7 +105,22 @@ impl TopicFollower {
             self.mirror
                 .problems
                 .set(&self.mirror.settings.name, Reporter::Topics, problems);
-            sleep(INTERVAL).await;
+            // Without a new name, the next round begins after the interval.
+            let _ = timeout(INTERVAL, self.new_name_check()).await;
+        }
+    }
+
+    /// Returns when a client waits for the source's answer about another name.
+    async fn new_name_check(&self) {
+        let metadata = self.broker.metadata();
+        let mut changes = metadata.changes();
+        while !self
+            .name_checks
+            .has_new(&metadata.image(), &self.mirror.settings.name)
+        {
+            if changes.changed().await.is_err() {
+                return std::future::pending().await;
+            }
         }
     }
 
@@ -107,7 +131,8 @@ impl TopicFollower {
         first.is_some_and(|first| first.id == self.broker.id())
     }
 
-    async fn follow(&mut self) -> Result<TopicProblems, String> {
+    /// `wanted` are the topics that clients want to create here.
+    async fn follow(&mut self, wanted: &[String]) -> Result<TopicProblems, String> {
         let client = self.mirror.source.client()?;
         let topics = client.all_topics().await.map_err(|error| error.to_string())?;
         let image = self.broker.metadata().image();
@@ -122,15 +147,37 @@ impl TopicFollower {
         });
         let followed: Vec<FollowedTopic<'_>> = followed.collect();
         self.read_configs(&client, &followed).await?;
+        let copies_validation = self.copies_validation(&image, &followed);
         let mut changed = Vec::new();
         for topic in &followed {
-            match self.change(&image, topic) {
+            match self.change(&image, topic, copies_validation) {
                 Ok(change) => changed.extend(change),
                 Err(problem) => problems.push((topic.source.name.clone(), problem)),
             }
         }
-        self.send(changed, &mut problems).await?;
+        let absent = name_checks::absent(&client, wanted, &mut problems).await;
+        let absent = absent.map_err(|error| error.to_string())?;
+        self.send(changed, absent, &mut problems).await?;
         Ok(problems)
+    }
+
+    /// Validation would reject all records unless the source's schemas are here.
+    fn copies_validation(&self, image: &Image, followed: &[FollowedTopic<'_>]) -> bool {
+        let name = &self.mirror.settings.name;
+        let schemas = self.broker.config().settings.text("strom.schema.registry.topic");
+        let schemas = schemas.unwrap_or_default();
+        let has_schemas = match image.topic_by_name(&schemas) {
+            Some(topic) => image
+                .mirrors()
+                .topic(topic.id)
+                .is_some_and(|copy| copy.mirror == *name),
+            None => followed.iter().any(|topic| topic.source.name == schemas),
+        };
+        has_schemas
+            && image
+                .mirrors()
+                .get(name)
+                .is_some_and(|mirror| mirror.copies_validation)
     }
 
     fn is_selected(&self, topic: &TopicView) -> bool {
@@ -169,11 +216,11 @@ impl TopicFollower {
             self.configs.clear();
             self.configs_read = Some(now);
         }
-        let names = followed.iter().map(|topic| &topic.source.name);
-        let unread: Vec<String> = names
-            .filter(|name| !self.configs.contains_key(*name))
-            .cloned()
-            .collect();
+        // The known configs of a topic without a copy may be those of an earlier topic with its name.
+        let unread = followed
+            .iter()
+            .filter(|topic| topic.copy.is_none() || !self.configs.contains_key(&topic.source.name));
+        let unread: Vec<String> = unread.map(|topic| topic.source.name.clone()).collect();
         let read = client.topics_configs(&unread, None).await;
         let read = read.map_err(|error| error.to_string())?.into_iter();
         self.configs
@@ -182,9 +229,14 @@ impl TopicFollower {
     }
 
     /// What has to change here. `None` if the copy is as its source.
-    fn change(&self, image: &Image, topic: &FollowedTopic<'_>) -> Result<Option<v1::SourceTopic>, String> {
+    fn change(
+        &self,
+        image: &Image,
+        topic: &FollowedTopic<'_>,
+        copies_validation: bool,
+    ) -> Result<Option<v1::SourceTopic>, String> {
         let FollowedTopic { source, copy } = topic;
-        let configs = match self.configs.get(&source.name) {
+        let entries = match self.configs.get(&source.name) {
             Some(Ok(configs)) => configs,
             Some(Err(problem)) => return Err(format!("its configs cannot be read: {problem}")),
             // It was deleted meanwhile.
@@ -192,8 +244,16 @@ impl TopicFollower {
         };
         let own = copy.map(|copy| image.config_map(&ConfigResource::Topic(copy.topic.id)));
         let default = |key| self.default_config(image, key);
-        let configs = configs::changes(configs, &own.unwrap_or_default(), default);
+        let own = own.unwrap_or_default();
+        let mut configs = configs::changes(entries, &own, default);
+        if copies_validation {
+            configs.extend(configs::validation_changes(entries, &own));
+        }
         let source_id = (!source.id.is_nil()).then_some(TopicId(source.id));
+        if image.feature_level() >= MIRROR_CHECKS_LEVEL {
+            let ids = source_id.and_then(|id| configs::new_former_ids(entries, &own, id));
+            configs.extend(ids.map(|ids| (FORMER_TOPIC_IDS.to_owned(), ids)));
+        }
         let is_changed = match copy {
             None => true,
             // The controllers end such a copy.
@@ -221,6 +281,7 @@ impl TopicFollower {
     async fn send(
         &self,
         mut changed: Vec<v1::SourceTopic>,
+        mut absent: Vec<String>,
         problems: &mut TopicProblems,
     ) -> Result<(), String> {
         let (image, cluster_id) = (
@@ -230,7 +291,7 @@ impl TopicFollower {
         let mirror = image.mirrors().get(&self.mirror.settings.name);
         let mut stores_id = image.feature_level() >= STANDBY_MIRRORS_LEVEL
             && mirror.is_some_and(|mirror| mirror.source_cluster_id != cluster_id);
-        while std::mem::take(&mut stores_id) || !changed.is_empty() {
+        while std::mem::take(&mut stores_id) || !changed.is_empty() || !absent.is_empty() {
             let topics: Vec<v1::SourceTopic> = changed.drain(..batch_size(&changed)).collect();
             let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
             let request = v1::FollowMirrorRequest {
@@ -238,6 +299,7 @@ impl TopicFollower {
                 broker_epoch: self.broker.epoch().get(),
                 mirror: self.mirror.settings.name.to_string(),
                 topics,
+                absent_topics: std::mem::take(&mut absent),
                 source_cluster_id: cluster_id.as_deref().unwrap_or_default().to_owned(),
             };
             let reply = self.broker.controller().call(

@@ -5,7 +5,7 @@ mod prune;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use strom_config::SCHEMA_REGISTRY;
+use strom_config::{FORMER_TOPIC_IDS, SCHEMA_REGISTRY};
 use strom_kafka_client::admin::acls::name_of;
 use strom_kafka_client::admin::configs::{Alteration, ConfigChange};
 use strom_kafka_client::admin::quotas::{IP, QuotaEntity, entity_name};
@@ -20,9 +20,10 @@ use crate::plan::{Action, Call, Change, FieldChange, Plan, Step};
 
 const HIDDEN: &str = "(hidden)";
 /// Configs that are never reset. Reassignments set the throttles while they run.
-const UNPRUNED_CONFIGS: [&str; 4] = [
+const UNPRUNED_CONFIGS: [&str; 5] = [
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
+    FORMER_TOPIC_IDS,
     RESTORE_TOPIC,
     SCHEMA_REGISTRY,
 ];

@@ -51,6 +51,8 @@ fn of_topic(name: &str, topic: &TopicState) -> Value {
     let mut configs = topic.configs.clone();
     // A topic that is created with this config gets the records of a backup.
     configs.remove(RESTORE_TOPIC);
+    // These belong to the records, which the file does not have.
+    configs.remove(strom_config::FORMER_TOPIC_IDS);
     if !configs.is_empty() {
         spec.insert("config".to_owned(), json!(configs));
     }

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use strom_config::{
-    AlterOp, ClientMetricsSubscription, ConfigError, ConfigMap, LOGGER_PREFIX, Scope, alter, registry,
-    validate_broker, validate_client_metrics, validate_cluster_default, validate_group, validate_topic,
+    AlterOp, ClientMetricsSubscription, ConfigError, ConfigMap, FORMER_TOPIC_IDS, LOGGER_PREFIX, Scope,
+    alter, registry, validate_broker, validate_client_metrics, validate_cluster_default, validate_group,
+    validate_topic,
 };
 use strom_proto::v1;
 use strom_proto::v1::ConfigResourceType;
@@ -148,9 +149,11 @@ fn after(
     let mut named = BTreeSet::new();
     let mut after = before.clone();
     if change.replace_all {
-        // The durability cannot change, and to clients the log levels are another resource.
+        // The durability and the former ids do not change, and to clients the log levels are another resource.
         after.retain(|key, _| {
-            key == DURABILITY || key.starts_with(LOGGER_PREFIX) || schema_registry::is_kept(before, key)
+            [DURABILITY, FORMER_TOPIC_IDS].contains(&key.as_str())
+                || key.starts_with(LOGGER_PREFIX)
+                || schema_registry::is_kept(before, key)
         });
     }
     for op in &change.ops {

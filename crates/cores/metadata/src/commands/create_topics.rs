@@ -11,6 +11,7 @@ use strom_types::{
 };
 
 use super::assignment::{check_assignments, invalid, new_partition, none_active};
+use super::mirrors::ReservedNames;
 use super::{CommandError, Context, Reply, broken, refuse, schema_registry, tiered_storage};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::image::{ConfigResource, Image, ImageError, PartitionState, config_record};
@@ -31,6 +32,29 @@ pub(super) fn create_topics(
     context: &Context<'_>,
     request: &v1::CreateTopicsRequest,
 ) -> Result<Reply, CommandError> {
+    // A request that only validates cannot store the question for a source cluster.
+    let reserved = match request.validate_only {
+        true => ReservedNames::default(),
+        false => ReservedNames::of(&builder.image, context.wall),
+    };
+    create(builder, context, request, reserved)
+}
+
+/// For a mirror's copies and for restored topics, which may have the names that mirrors reserve.
+pub(super) fn create_unreserved(
+    builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
+    request: &v1::CreateTopicsRequest,
+) -> Result<Reply, CommandError> {
+    create(builder, context, request, ReservedNames::default())
+}
+
+fn create(
+    builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
+    request: &v1::CreateTopicsRequest,
+    mut reserved: ReservedNames,
+) -> Result<Reply, CommandError> {
     let configs = context.configs(&builder.image);
     check_size(context, &configs, request)?;
     let base = builder.image.clone();
@@ -47,6 +71,7 @@ pub(super) fn create_topics(
             names
                 .check(&base, &topic.name)
                 .and_then(|()| plan(&builder.image, context, &configs, topic))
+                .and_then(|planned| reserved.check(&base, &topic.name, context.wall).map(|()| planned))
         };
         match planned {
             Ok(planned) => {
@@ -63,6 +88,7 @@ pub(super) fn create_topics(
             }),
         }
     }
+    reserved.store(builder)?;
     if request.validate_only {
         *builder = MetadataBatchBuilder::on(&base);
     }

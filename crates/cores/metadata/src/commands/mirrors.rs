@@ -1,9 +1,11 @@
 //! Mirrors of other clusters: operators create, change, promote, revert and delete them.
 
 mod follow;
+mod levels;
+mod names;
 mod report;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use strom_java_regex::NameFilter;
@@ -14,10 +16,12 @@ use strom_types::{ErrorCode, TopicIdPartition};
 
 use super::{CommandError, Context, Reply, broken, refuse, require_level, schema_registry};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::features::{JAVA_PATTERNS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
+use crate::features::{JAVA_PATTERNS_LEVEL, MIRROR_CHECKS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
 use crate::image::{Image, MirrorImage, MirrorPartitionState, MirrorTopicImage};
 
 pub(super) use follow::{follow, forget_source_clusters};
+pub(super) use levels::change_level;
+pub(super) use names::ReservedNames;
 pub(super) use report::report;
 
 /// A file on the brokers has this name.
@@ -39,7 +43,19 @@ pub(super) fn alter(
         Action::ClearStandby => set_standby(builder, &request.mirror, false)?,
         Action::Delete => delete(builder, &request.mirror)?,
         Action::Promote | Action::FailOver | Action::Revert | Action::Cancel => {
-            change_topics(builder, request)?;
+            change_topics(builder, context, request)?;
+        }
+        Action::PromoteWhenQuiet => {
+            require_level(
+                &base,
+                "Promotions that wait for a quiet source need",
+                MIRROR_CHECKS_LEVEL,
+            )?;
+            change_topics(builder, context, request)?;
+        }
+        Action::CheckSource => {
+            require_level(&base, "Checks of a mirror's source need", MIRROR_CHECKS_LEVEL)?;
+            check_name(&request.mirror)?;
         }
         Action::Unspecified => return Err(invalid("The action is unknown.")),
     }
@@ -69,6 +85,26 @@ fn store(builder: &mut MetadataBatchBuilder, mirror: v1::MirrorRecord) -> Result
         .map_err(|error| broken(&error))
 }
 
+fn store_topic(builder: &mut MetadataBatchBuilder, topic: &MirrorTopicImage) -> Result<(), CommandError> {
+    builder
+        .push(Record::MirrorTopic(topic.to_record()))
+        .map_err(|error| broken(&error))
+}
+
+/// Records that these partitions begin to follow the source now.
+fn begin_copies(
+    image: &Image,
+    context: &Context<'_>,
+    topic: &mut MirrorTopicImage,
+    partitions: impl IntoIterator<Item = i32>,
+) {
+    if image.feature_level() >= MIRROR_CHECKS_LEVEL {
+        for partition in partitions {
+            topic.raise_complete_at(partition, context.wall);
+        }
+    }
+}
+
 fn check_standby(image: &Image, mirror: &v1::MirrorRecord) -> Result<(), CommandError> {
     if !mirror.is_standby {
         return Ok(());
@@ -79,19 +115,27 @@ fn check_standby(image: &Image, mirror: &v1::MirrorRecord) -> Result<(), Command
     require_level(image, "Standby mirrors need", STANDBY_MIRRORS_LEVEL)
 }
 
-/// Only the mirror may add partitions to a topic that it still copies.
-pub(super) fn check_partitions_are_own(image: &Image, topic: &str) -> Result<(), CommandError> {
-    let mirrored = image.topic_by_name(topic).and_then(|topic| {
-        let mirrored = image.mirrors().topic(topic.id)?;
-        (!mirrored.is_promoted(topic.partitions.len())).then_some(mirrored)
-    });
-    match mirrored {
-        None => Ok(()),
-        Some(mirrored) => Err(invalid(format!(
-            "{topic} is a mirror, and gets as many partitions as the topic in the cluster {}. Promote it first.",
-            mirrored.mirror
-        ))),
+/// Only the mirror may add partitions to a topic that it still copies, in either direction.
+pub(super) fn check_partitions_are_own(image: &Image, name: &str) -> Result<(), CommandError> {
+    let topic = image.topic_by_name(name);
+    let Some((topic, mirrored)) = topic.and_then(|topic| Some((topic, image.mirrors().topic(topic.id)?)))
+    else {
+        return Ok(());
+    };
+    let mirror = &mirrored.mirror;
+    if !mirrored.is_promoted(topic.partitions.len()) {
+        return Err(invalid(format!(
+            "{name} is a mirror, and gets as many partitions as the topic in the cluster {mirror}. Promote it first."
+        )));
     }
+    let is_in_step = |&index: &i32| matches!(mirrored.partition(index), MirrorPartitionState::Promoted(_));
+    if check_is_copied_back(image, mirrored).is_ok() && topic.partitions.keys().any(is_in_step) {
+        return Err(invalid(format!(
+            "{name} is copied back to the cluster {mirror}, which would not get the records of new partitions. To end \
+             that for good, delete the mirror, or run: strom mirror failover {mirror} --topics {name}"
+        )));
+    }
+    Ok(())
 }
 
 /// Marks partitions that were added to a promoted topic as ordinary ones. The source does not have them.
@@ -104,16 +148,14 @@ pub(super) fn add_own_partitions(
         return Ok(());
     };
     let mut changed = MirrorTopicImage::clone(mirrored);
-    let state = match builder.image.mirrors().forwards_writes(mirrored.id) {
+    let state = match check_is_copied_back(&builder.image, mirrored).is_ok() {
         true => MirrorPartitionState::Diverged(0, "the partition was added after the promotion".into()),
         false => MirrorPartitionState::Promoted(0),
     };
     for key in added {
         changed.set_partition(key.partition, state.clone());
     }
-    builder
-        .push(Record::MirrorTopic(changed.to_record()))
-        .map_err(|error| broken(&error))
+    store_topic(builder, &changed)
 }
 
 fn check_name(name: &str) -> Result<(), CommandError> {
@@ -163,6 +205,8 @@ fn create(
         created_ms: context.wall.0,
         is_standby: request.action() == Action::CreateStandby,
         source_cluster_id: String::new(),
+        copies_validation: settings.copies_validation && builder.image.feature_level() >= MIRROR_CHECKS_LEVEL,
+        name_checks: BTreeMap::new(),
         ..settings
     };
     check_standby(&builder.image, &record)?;
@@ -170,6 +214,9 @@ fn create(
         let existing = existing.to_record();
         record.created_ms = existing.created_ms;
         record.source_cluster_id.clone_from(&existing.source_cluster_id);
+        record.name_checks.clone_from(&existing.name_checks);
+        // The mirror may be older than this setting.
+        record.copies_validation &= existing.copies_validation;
         // The request may have been repeated.
         return (existing == record).then_some(()).ok_or_else(|| {
             refuse(
@@ -227,6 +274,7 @@ fn delete(builder: &mut MetadataBatchBuilder, mirror: &str) -> Result<(), Comman
 /// Changes the states of the chosen topics' partitions, or none if one cannot be changed.
 fn change_topics(
     builder: &mut MetadataBatchBuilder,
+    context: &Context<'_>,
     request: &v1::AlterMirrorRequest,
 ) -> Result<(), CommandError> {
     find(&builder.image, &request.mirror)?;
@@ -245,6 +293,9 @@ fn change_topics(
         ));
     }
     for (mirrored, topic) in chosen {
+        if matches!(request.action(), Action::Promote | Action::PromoteWhenQuiet) {
+            schema_registry::check_promotion(&image, topic)?;
+        }
         if request.action() == Action::Revert {
             check_is_copied_back(&image, mirrored)?;
             if mirrored.partition(0).is_promoted() {
@@ -257,14 +308,20 @@ fn change_topics(
             let next = next_state(request.action(), mirrored.partition(partition))
                 .map_err(|refusal| invalid(format!("{}-{partition} {refusal}", mirrored.name)))?;
             if let Some(next) = next {
+                if request.action() == Action::Revert && next.promoted_offset().is_some() {
+                    // The source has nothing that the partition lacks, or the revert fails.
+                    begin_copies(&image, context, &mut changed, [partition]);
+                }
                 changed.set_partition(partition, next);
             }
         }
+        let is_promoting =
+            |&partition: &i32| *changed.partition(partition) == MirrorPartitionState::Promoting;
+        changed.awaits_quiet_source =
+            request.action() == Action::PromoteWhenQuiet && topic.partitions.keys().any(is_promoting);
         if changed != **mirrored {
             changed.epoch = changed.epoch.wrapping_add(1);
-            builder
-                .push(Record::MirrorTopic(changed.to_record()))
-                .map_err(|error| broken(&error))?;
+            store_topic(builder, &changed)?;
         }
     }
     Ok(())
@@ -288,10 +345,11 @@ fn check_is_copied_back(image: &Image, topic: &MirrorTopicImage) -> Result<(), C
 fn next_state(action: Action, state: &MirrorPartitionState) -> Result<Option<MirrorPartitionState>, String> {
     use MirrorPartitionState::{Copying, Diverged, Failed, FailingOver, Promoted, Promoting, Reverting};
     Ok(match (action, state) {
+        (Action::PromoteWhenQuiet, _) => return next_state(Action::Promote, state),
         (Action::Promote, Failed(reason)) => {
             return Err(format!(
-                "cannot be promoted, because it has failed: {reason}. Fail it over to keep its records, or delete the \
-                 topic here to copy it again."
+                "cannot be promoted, because it has failed: {reason}. strom mirror failover keeps its records, and \
+                 strom mirror recopy copies it again."
             ));
         }
         (Action::Revert, Diverged(_, reason)) => {

@@ -10,7 +10,7 @@ use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_types::{ErrorCode, LeaderEpoch, TopicId, TopicIdPartition};
 
-use super::create_topics::create_topics;
+use super::create_topics::create_unreserved;
 use super::restore_cluster::waiting;
 use super::restored_partitions::record_losses;
 use super::{CommandError, Context, Reply, broken, refuse, require_level};
@@ -70,7 +70,7 @@ pub(super) fn restore_topic(
         topics: vec![new_topic],
         validate_only: false,
     };
-    let reply = create_topics(builder, context, &create)?;
+    let reply = create_unreserved(builder, context, &create)?;
     // A repeated request finds the topic, and a rejected one has not created it.
     if base.topic(id).is_none() && builder.image.topic(id).is_some() {
         let named = topic.configs.get(RESTORE_TOPIC);

@@ -1,5 +1,6 @@
 //! Mirrors: what is copied from other clusters, and the state of each copied partition.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -29,6 +30,10 @@ pub struct MirrorImage {
     pub is_standby: bool,
     /// `None` before the first contact with the source, below feature level 9, and if the source has no id.
     pub source_cluster_id: Option<Arc<str>>,
+    /// Copies get the source's configs for schema validation, if the registry's topic is copied.
+    pub copies_validation: bool,
+    /// Selected names of which clients have recently wanted to create a topic here.
+    pub name_checks: BTreeMap<String, v1::NameCheck>,
 }
 
 /// A topic that a mirror copies, or has copied.
@@ -43,8 +48,12 @@ pub struct MirrorTopicImage {
     pub is_failed_over: bool,
     /// Increases with each change by an operator. A leader's report counts only in the epoch in which it was decided.
     pub epoch: i32,
+    /// Leaders promote only once no producer writes to the source directly.
+    pub awaits_quiet_source: bool,
     /// By partition. Missing ones are being copied.
     partitions: Vec<MirrorPartitionState>,
+    /// By partition. 0 or missing = unknown.
+    complete_ms: Vec<i64>,
 }
 
 /// How far a partition has come.
@@ -90,6 +99,8 @@ impl MirrorImage {
             forwards_writes: record.forwards_writes,
             is_standby: record.is_standby,
             source_cluster_id: (!source_cluster_id.is_empty()).then(|| Arc::from(source_cluster_id)),
+            copies_validation: record.copies_validation,
+            name_checks: record.name_checks.clone(),
         })
     }
 
@@ -104,6 +115,8 @@ impl MirrorImage {
             forwards_writes: self.forwards_writes,
             is_standby: self.is_standby,
             source_cluster_id: self.source_cluster_id.as_deref().unwrap_or_default().to_owned(),
+            copies_validation: self.copies_validation,
+            name_checks: self.name_checks.clone(),
         }
     }
 
@@ -180,7 +193,9 @@ impl MirrorTopicImage {
             source_id,
             is_failed_over: false,
             epoch: 0,
+            awaits_quiet_source: false,
             partitions: Vec::new(),
+            complete_ms: Vec::new(),
         }
     }
 
@@ -193,7 +208,9 @@ impl MirrorTopicImage {
         Ok(MirrorTopicImage {
             is_failed_over: record.failed_over,
             epoch: record.epoch,
+            awaits_quiet_source: record.awaits_quiet_source,
             partitions: partitions.collect(),
+            complete_ms: record.complete_ms.clone(),
             ..Self::new(
                 &record.mirror,
                 topic_id(&record.topic_id)?,
@@ -216,6 +233,8 @@ impl MirrorTopicImage {
                 .collect(),
             failed_over: self.is_failed_over,
             epoch: self.epoch,
+            awaits_quiet_source: self.awaits_quiet_source,
+            complete_ms: self.complete_ms.clone(),
         }
     }
 
@@ -235,6 +254,30 @@ impl MirrorTopicImage {
         if let Some(known) = self.partitions.get_mut(index) {
             *known = state;
         }
+    }
+
+    /// A time at which the copy had everything that the source had, or at which it began. `None` below feature level 10,
+    /// and for older copies until their leader reports one.
+    pub fn complete_at(&self, index: i32) -> Option<WallMs> {
+        let time_ms = *self.complete_ms.get(usize::try_from(index).ok()?)?;
+        (time_ms > 0).then_some(WallMs(time_ms))
+    }
+
+    /// `index` must be that of an existing partition.
+    pub(crate) fn raise_complete_at(&mut self, index: i32, time: WallMs) {
+        let Ok(index) = usize::try_from(index) else {
+            return;
+        };
+        if self.complete_ms.len() <= index {
+            self.complete_ms.resize(index + 1, 0);
+        }
+        if let Some(known) = self.complete_ms.get_mut(index) {
+            *known = time.0.max(*known);
+        }
+    }
+
+    pub(crate) fn forget_complete_times(&mut self) {
+        self.complete_ms.clear();
     }
 
     /// Whether all of the first `count` partitions are promoted.

@@ -1,7 +1,9 @@
 //! Mirrors of other clusters. Only Strom has these requests.
 
+use std::time::Duration;
+
 use strom_kafka_codec::ByteStr;
-use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
+use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorPartition};
 use strom_kafka_codec::messages::{
     AlterMirrorRequest, AlterMirrorResponse, ApiVersionsRequest, ApiVersionsResponse, DescribeMirrorsRequest,
     DescribeMirrorsResponse,
@@ -16,20 +18,31 @@ pub const MIRRORS_LEVEL: i16 = 8;
 /// The level of `strom.version` that has standby mirrors. Older servers refuse their actions as unknown.
 pub const STANDBY_MIRRORS_LEVEL: i16 = 9;
 
+/// The level of `strom.version` at which mirrors reserve names, check their source, and wait until it is quiet.
+pub const MIRROR_CHECKS_LEVEL: i16 = 10;
+
 /// What to do with a mirror or its topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MirrorAction {
     Create {
         /// Leaders forward clients' writes to the source until the promotion, and copy new records back after it.
         forwards_writes: bool,
+        /// Copies do not get the source's configs for schema validation.
+        skips_validation: bool,
     },
     /// Create a mirror whose groups begin only when their topics are failed over or promoted.
-    CreateStandby,
+    CreateStandby {
+        skips_validation: bool,
+    },
+    /// Ask each broker whether it can reach the source of a mirror, which need not exist yet.
+    CheckSource,
     /// Change whether an existing mirror is a standby.
     SetStandby(bool),
     Delete,
     /// Make topics ordinary ones once they have all records of the source.
     Promote,
+    /// The same, but leaders also wait until no producer writes to the source directly.
+    PromoteWhenQuiet,
     /// Make topics ordinary ones without the source.
     FailOver,
     /// End promotions and reverts that are not complete.
@@ -47,9 +60,11 @@ impl MirrorAction {
             Self::FailOver => 4,
             Self::Cancel => 5,
             Self::Revert => 6,
-            Self::CreateStandby => 7,
+            Self::CreateStandby { .. } => 7,
             Self::SetStandby(true) => 8,
             Self::SetStandby(false) => 9,
+            Self::PromoteWhenQuiet => 10,
+            Self::CheckSource => 11,
         }
     }
 }
@@ -99,6 +114,14 @@ impl CopyState {
     }
 }
 
+/// For how long the partition's leader has observed the source for direct writes. `None` = unknown, for example because
+/// the broker or the gateway is older.
+pub fn observed_for(partition: &MirrorPartition) -> Option<Duration> {
+    u64::try_from(partition.observed_ms)
+        .ok()
+        .map(Duration::from_millis)
+}
+
 impl Client {
     /// Changes a mirror. With `validate_only`, only checks whether that is possible.
     pub async fn alter_mirror(
@@ -113,10 +136,22 @@ impl Client {
         let build = |_: i16, deadline: Deadline| AlterMirrorRequest {
             mirror: ByteStr::from(mirror.to_owned()),
             action: action.id(),
-            forward_writes: action
-                == MirrorAction::Create {
+            forward_writes: matches!(
+                action,
+                MirrorAction::Create {
                     forwards_writes: true,
-                },
+                    ..
+                }
+            ),
+            skip_validation: matches!(
+                action,
+                MirrorAction::Create {
+                    skips_validation: true,
+                    ..
+                } | MirrorAction::CreateStandby {
+                    skips_validation: true
+                }
+            ),
             topics: texts(&names.topics),
             excluded_topics: texts(&names.excluded_topics),
             groups: texts(&names.groups),
@@ -131,8 +166,8 @@ impl Client {
         Ok(())
     }
 
-    /// All mirrors. Other clusters than Strom have none, and would close the connection if they were asked.
-    pub async fn all_mirrors(&self) -> Result<Vec<DescribedMirror>, KafkaError> {
+    /// Whether the cluster is a Strom cluster with at least this level of `strom.version`.
+    pub async fn has_finalized_level(&self, level: i16) -> Result<bool, KafkaError> {
         let subject = "describing features";
         let build = |_: i16, _: Deadline| ApiVersionsRequest {
             client_software_name: "strom".into(),
@@ -142,7 +177,12 @@ impl Client {
             |response: &ApiVersionsResponse| KafkaError::from_code(subject, response.error_code, None);
         let response = self.request_ok(Target::Any, subject, build, failure).await?;
         let mut features = response.finalized_features.iter();
-        match features.any(|one| &*one.name == "strom.version" && one.max_version_level >= MIRRORS_LEVEL) {
+        Ok(features.any(|one| &*one.name == "strom.version" && one.max_version_level >= level))
+    }
+
+    /// All mirrors. Other clusters than Strom have none, and would close the connection if they were asked.
+    pub async fn all_mirrors(&self) -> Result<Vec<DescribedMirror>, KafkaError> {
+        match self.has_finalized_level(MIRRORS_LEVEL).await? {
             true => self.describe_mirrors(None).await,
             false => Ok(Vec::new()),
         }

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use strom_config::{ConfigMap, SourceConfig, copy_configs};
+use strom_config::{
+    ConfigCopy, ConfigMap, FORMER_TOPIC_IDS, SourceConfig, copy_configs, copy_validation, former_topic_ids,
+};
 use strom_kafka_client::admin::configs::ConfigEntry;
+use strom_types::TopicId;
 
 /// A topic with an empty `cleanup.policy` keeps all records. Values are trimmed when they are parsed, so this sets such a
 /// list, while an empty value would remove the config.
@@ -17,8 +20,25 @@ pub(super) fn changes(
     default: impl Fn(&'static str) -> Option<String>,
 ) -> BTreeMap<String, String> {
     let source: Vec<SourceConfig<'_>> = source.iter().map(SourceConfig::from).collect();
-    let copies = copy_configs(&source, own, default).into_iter();
-    let changes = copies.filter_map(|(key, copy)| {
+    differences(copy_configs(&source, own, default), own)
+}
+
+/// The same for the configs of schema validation.
+pub(super) fn validation_changes(source: &[ConfigEntry], own: &ConfigMap) -> BTreeMap<String, String> {
+    let source: Vec<SourceConfig<'_>> = source.iter().map(SourceConfig::from).collect();
+    differences(copy_validation(&source), own)
+}
+
+/// The ids that the copy has had in other clusters. `None` if it has this value already.
+pub(super) fn new_former_ids(source: &[ConfigEntry], own: &ConfigMap, source_id: TopicId) -> Option<String> {
+    let inherited = source.iter().find(|entry| entry.key == FORMER_TOPIC_IDS);
+    let inherited = inherited.and_then(|entry| entry.value.as_deref());
+    let ids = former_topic_ids(&source_id.to_string(), inherited.unwrap_or_default());
+    (own.get(FORMER_TOPIC_IDS) != Some(&ids)).then_some(ids)
+}
+
+fn differences(copies: BTreeMap<String, ConfigCopy>, own: &ConfigMap) -> BTreeMap<String, String> {
+    let changes = copies.into_iter().filter_map(|(key, copy)| {
         let is_changed = !copy.keeps_own() && copy.value() != own.get(&key).map(|own| own.trim());
         let change = match copy.value() {
             Some("") => EMPTY_LIST,
@@ -96,6 +116,40 @@ mod tests {
         let created = changes(&source, &ConfigMap::new(), |_| None);
         assert_eq!(created, map(&[("segment.bytes", "1048576")]));
         assert_eq!(changes(&source, &created, |_| None), map(&[]));
+    }
+
+    #[test]
+    fn validation_is_copied_whole_or_not_at_all() {
+        const ENABLED: &str = "confluent.value.schema.validation";
+        const STRATEGY: &str = "confluent.value.subject.name.strategy";
+        let (none, enabled) = (ConfigMap::new(), map(&[(ENABLED, "true")]));
+        let source = [
+            entry(ENABLED, "true", "topic"),
+            entry("confluent.key.schema.validation", "false", "default"),
+            entry("retention.ms", "5", "topic"),
+        ];
+        assert_eq!(validation_changes(&source, &none), enabled);
+        assert_eq!(validation_changes(&source, &enabled), none);
+        let disabled = [entry(ENABLED, "false", "default")];
+        assert_eq!(validation_changes(&disabled, &enabled), map(&[(ENABLED, "")]));
+        assert_eq!(validation_changes(&[], &enabled), none, "Kafka has no validation");
+        let custom = [
+            entry(ENABLED, "true", "topic"),
+            entry(STRATEGY, "com.example.Own", "topic"),
+        ];
+        assert_eq!(validation_changes(&custom, &none), none);
+    }
+
+    #[test]
+    fn a_copy_inherits_a_limited_number_of_ids() {
+        let id = |n| TopicId(uuid::Uuid::from_u128(n));
+        let ids = |last| Vec::from_iter((1..=last).map(|n| id(n).to_string())).join(",");
+        let source = [entry(FORMER_TOPIC_IDS, &format!("x,{}", ids(40)), "topic")];
+        assert_eq!(new_former_ids(&[], &ConfigMap::new(), id(1)), Some(ids(1)));
+        assert_eq!(new_former_ids(&source, &ConfigMap::new(), id(1)), Some(ids(16)));
+        let own = map(&[(FORMER_TOPIC_IDS, &ids(16))]);
+        assert_eq!(new_former_ids(&source, &own, id(1)), None);
+        assert_eq!(changes(&source, &own, |_| None), map(&[]));
     }
 
     #[test]

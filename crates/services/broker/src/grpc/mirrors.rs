@@ -25,4 +25,13 @@ impl broker_mirrors_server::BrokerMirrors for Mirrors {
         let described = self.mirrors.describe(&request.into_inner().mirror);
         Ok(Response::new(described.unwrap_or_default()))
     }
+
+    async fn check_source(
+        &self,
+        request: Request<v1::CheckSourceRequest>,
+    ) -> Result<Response<v1::CheckSourceReply>, Status> {
+        Ok(Response::new(
+            self.mirrors.check_source(&request.into_inner().mirror).await,
+        ))
+    }
 }

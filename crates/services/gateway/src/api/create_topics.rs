@@ -1,5 +1,7 @@
 //! CreateTopics (key 19): creates topics, and replies when this gateway can serve them.
 
+use std::time::Duration;
+
 use itertools::Itertools;
 use strom_config::{Scope, describe_topic};
 use strom_grpc_client::RetrySafety;
@@ -7,9 +9,11 @@ use strom_kafka_codec::messages::create_topics_request::CreatableTopic;
 use strom_kafka_codec::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use strom_kafka_codec::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use strom_kafka_codec::{ByteStr, Decoder};
+use strom_proto::convert::error_code;
 use strom_proto::v1;
 use strom_security::acl::{Operation, ResourceType};
 use strom_types::{ErrorCode, TopicId};
+use tokio::time::sleep;
 
 use super::admin::{ApiError, CommittedChange, Deadline, await_leaders, change, send_valid};
 use super::auto_create_topics::new_topic_id;
@@ -23,6 +27,11 @@ const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
 const CONFIGS_SINCE_VERSION: i16 = 5;
 /// Clients handle THROTTLING_QUOTA_EXCEEDED from this version on.
 const QUOTA_SINCE_VERSION: i16 = 6;
+/// A request waits this long for a mirror's source to answer whether it has a topic.
+const RESERVATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pauses between its attempts.
+const PAUSE_MIN: Duration = Duration::from_millis(25);
+const PAUSE_MAX: Duration = Duration::from_millis(400);
 
 pub(super) fn start(call: Call, body: Decoder) -> Start {
     unary(call, body, handle)
@@ -110,20 +119,36 @@ fn new_topic(topic: CreatableTopic) -> Result<v1::NewTopic, ApiError> {
     })
 }
 
-/// The gateway chooses the topic ids, so a retry creates nothing twice.
+/// Whether a mirror reserves the topic's name until its source has answered.
+fn is_reserved(result: &v1::CreateTopicResult) -> bool {
+    let code = result.error.as_ref().map(|error| error_code(error.code));
+    code == Some(ErrorCode::LeaderNotAvailable)
+}
+
+/// Repeats the request while mirrors reserve names. The gateway chooses the topic ids, so a retry creates nothing twice.
 pub(super) async fn call_controllers(
     call: &Call,
     deadline: Deadline,
     request: v1::CreateTopicsRequest,
 ) -> Result<CommittedChange<v1::CreateTopicsReply>, ApiError> {
-    change(
-        call,
-        deadline,
-        RetrySafety::Idempotent,
-        request,
-        |mut stub, request| async move { stub.create_topics(request).await },
-    )
-    .await
+    let (patience, mut pause) = (Deadline::after(RESERVATION_TIMEOUT), PAUSE_MIN);
+    loop {
+        let changed = change(
+            call,
+            deadline,
+            RetrySafety::Idempotent,
+            request.clone(),
+            |mut stub, request| async move { stub.create_topics(request).await },
+        )
+        .await?;
+        // The last attempt needs time, too.
+        let is_last = deadline.left().min(patience.left()) < pause + PAUSE_MAX;
+        if is_last || !changed.reply.results.iter().any(is_reserved) {
+            return Ok(changed);
+        }
+        sleep(pause).await;
+        pause = PAUSE_MAX.min(pause * 2);
+    }
 }
 
 /// Returns one result for each topic, in order.
@@ -150,7 +175,11 @@ async fn create(
     let image = call.gateway.metadata().image();
     let layers = Layers::in_force(call, &image).await;
     let answers = topics.iter().zip(results).map(|(topic, result)| {
-        let outcome = changed.outcome(result.error.as_ref());
+        let mut outcome = changed.outcome(result.error.as_ref());
+        if is_reserved(result) {
+            // CreateTopics has no other error that clients retry.
+            outcome.error = ErrorCode::RequestTimedOut;
+        }
         outcome
             .ok(())
             .map(|()| created_topic(call, &layers, topic, result))

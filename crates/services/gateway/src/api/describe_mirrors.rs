@@ -94,6 +94,7 @@ async fn describe(call: &Call, image: &Image, mirror: &MirrorImage) -> Described
         mirror_groups: reports.groups,
         problems: reports.problems,
         is_standby: mirror.is_standby,
+        copies_validation: mirror.copies_validation,
         source_cluster_id: mirror.source_cluster_id.as_deref().map(text),
     }
 }
@@ -170,6 +171,7 @@ fn describe_partition(
             end_offset: status.end_offset,
             lag_ms: status.lag_ms,
             written_ms: status.written_ms,
+            observed_ms: status.observed_ms.unwrap_or(-1),
             missed_records: status.missed_records,
             late_records: status.late_records,
             reverse_lag: status.reverse_lag,

@@ -7,10 +7,9 @@ use strom_config::SCHEMA_REGISTRY;
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::config_op::Kind;
-use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, TopicId};
 
-use super::{find, invalid, store};
+use super::{begin_copies, find, invalid, names, store, store_topic};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::commands::{
     CommandError, Context, Reply, alter_configs, broken, check_broker_epoch, create_partitions,
@@ -30,6 +29,7 @@ pub(in crate::commands) fn follow(
 ) -> Result<Reply, CommandError> {
     check_broker_epoch(&builder.image, request.broker_id, request.broker_epoch)?;
     bind_to_source(builder, &request.mirror, &request.source_cluster_id)?;
+    names::record_absent(builder, context, &request.mirror, &request.absent_topics)?;
     let mut seen = BTreeSet::new();
     let mut errors = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
@@ -117,7 +117,7 @@ fn follow_one(
     {
         return fail_all(builder, topic, mirrored).map(Ok);
     }
-    let grown = grow(builder, context, topic, source)?;
+    let grown = grow(builder, context, topic, mirrored, source)?;
     let changed = change_configs(builder, context, source, |key| key != SCHEMA_REGISTRY)?;
     Ok(grown
         .and(changed)
@@ -164,7 +164,7 @@ fn create(
         topics: vec![topic],
         validate_only: false,
     };
-    let Reply::CreateTopics(reply) = create_topics::create_topics(builder, context, &request)? else {
+    let Reply::CreateTopics(reply) = create_topics::create_unreserved(builder, context, &request)? else {
         return Err(refuse(ErrorCode::UnknownServerError, "unexpected kind of reply"));
     };
     if let Some(error) = reply.results.into_iter().find_map(|result| result.error) {
@@ -172,10 +172,9 @@ fn create(
     }
     let id =
         topic_id(&source.topic_id).map_err(|error| refuse(ErrorCode::InvalidRequest, error.to_string()))?;
-    let mirrored = MirrorTopicImage::new(mirror, id, &source.name, source_id);
-    builder
-        .push(Record::MirrorTopic(mirrored.to_record()))
-        .map_err(|error| broken(&error))?;
+    let mut mirrored = MirrorTopicImage::new(mirror, id, &source.name, source_id);
+    begin_copies(&builder.image, context, &mut mirrored, 0..source.partitions);
+    store_topic(builder, &mirrored)?;
     give_to_registry(builder, context, source)
 }
 
@@ -207,9 +206,7 @@ fn fail_all(
     if failed == *mirrored {
         return Ok(());
     }
-    builder
-        .push(Record::MirrorTopic(failed.to_record()))
-        .map_err(|error| broken(&error))
+    store_topic(builder, &failed)
 }
 
 /// Adds partitions that the source has more.
@@ -217,6 +214,7 @@ fn grow(
     builder: &mut MetadataBatchBuilder,
     context: &Context<'_>,
     topic: &TopicImage,
+    mirrored: &MirrorTopicImage,
     source: &v1::SourceTopic,
 ) -> Result<Result<(), CommandError>, CommandError> {
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
@@ -237,7 +235,9 @@ fn grow(
                     .put_partition(key, state)
                     .map_err(|error| broken(&error))?;
             }
-            Ok(Ok(()))
+            let mut grown = mirrored.clone();
+            begin_copies(&builder.image, context, &mut grown, count..source.partitions);
+            store_topic(builder, &grown).map(Ok)
         }
         Err(error) => Ok(Err(error)),
     }

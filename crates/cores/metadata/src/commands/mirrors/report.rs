@@ -1,15 +1,16 @@
-//! ReportMirrorPartitions: leaders have promoted or reverted partitions, or can no longer copy them.
+//! ReportMirrorPartitions: leaders have promoted or reverted partitions, have caught up, or can no longer copy them.
 
 use std::collections::BTreeMap;
 
 use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
-use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::mirror_partition::State;
-use strom_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition};
+use strom_types::{BrokerId, ErrorCode, TopicId, TopicIdPartition, WallMs};
 
+use super::store_topic;
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::commands::{CommandError, Reply, broken, check_broker_epoch};
+use crate::commands::{CommandError, Reply, check_broker_epoch};
+use crate::features::MIRROR_CHECKS_LEVEL;
 use crate::image::{Image, MirrorPartitionState, MirrorTopicImage};
 
 const REASON_CHARS_MAX: usize = 300;
@@ -33,9 +34,7 @@ pub(in crate::commands) fn report(
         );
     }
     for topic in changed.into_values() {
-        builder
-            .push(Record::MirrorTopic(topic.to_record()))
-            .map_err(|error| broken(&error))?;
+        store_topic(builder, &topic)?;
     }
     Ok(Reply::ReportMirrorPartitions(v1::ReportMirrorPartitionsReply {
         errors,
@@ -67,6 +66,14 @@ fn take(
     let topic = changed.get(&key.topic_id);
     let topic = topic.or_else(|| builder.image.mirrors().topic(key.topic_id).map(AsRef::as_ref));
     let mut topic = topic.ok_or(ErrorCode::ResourceNotFound)?.clone();
+    if report.complete_ms > 0 {
+        if builder.image.feature_level() < MIRROR_CHECKS_LEVEL {
+            return Err(ErrorCode::UnsupportedVersion);
+        }
+        topic.raise_complete_at(key.partition, WallMs(report.complete_ms));
+        changed.insert(key.topic_id, topic);
+        return Ok(());
+    }
     if report.topic_epoch != topic.epoch {
         return Err(ErrorCode::InvalidUpdateVersion);
     }

@@ -53,6 +53,7 @@ fn follow(world: &World, source: &str, orders_id: Option<u128>) -> Command {
         mirror: "dr".into(),
         topics: Vec::from_iter(orders),
         source_cluster_id: source.into(),
+        absent_topics: Vec::new(),
     })
 }
 

@@ -1,5 +1,7 @@
 //! Tests of mirrors: their topics follow the source, are promoted, and can then be written.
 
+mod checks;
+
 use std::collections::BTreeMap;
 
 use strom_proto::convert::topic_id_bytes;
@@ -94,7 +96,7 @@ pub(super) fn follow(
         broker_epoch: epoch,
         mirror: "old".into(),
         topics: vec![topic],
-        source_cluster_id: String::new(),
+        ..Default::default()
     };
     match world.run(Command::FollowMirror(request)) {
         Ok(Reply::FollowMirror(reply)) => code(reply.errors.first()),
@@ -120,6 +122,7 @@ fn report_in(world: &mut World, topic_epoch: i32, topic: u128, partition: i32, s
             partition,
             leader_epoch,
             topic_epoch,
+            complete_ms: 0,
             state: Some(v1::MirrorPartition {
                 state: state.into(),
                 promoted_offset: 70,
@@ -191,10 +194,9 @@ fn a_promotion_can_be_reverted() {
 
 #[test]
 fn only_topics_that_are_copied_back_can_be_reverted() {
-    let changes: [fn(&mut World) -> ErrorCode; 3] = [
+    let changes: [fn(&mut World) -> ErrorCode; 2] = [
         |world| report(world, 1, 1, State::Diverged),
         |world| alter(world, Action::FailOver, &[]),
-        |world| grow(world, 3),
     ];
     for change in changes {
         let mut world = promoted_cluster();
@@ -206,6 +208,24 @@ fn only_topics_that_are_copied_back_can_be_reverted() {
     let mut world = cluster();
     follow(&mut world, "orders", [1, 91], 1, &[]);
     assert_eq!(alter(&mut world, Action::Revert, &[]), ErrorCode::InvalidRequest);
+}
+
+#[test]
+fn partitions_are_added_only_after_the_reverse_copy_has_ended() {
+    let mut world = promoted_cluster();
+    assert_eq!(grow(&mut world, 3), ErrorCode::InvalidRequest);
+    assert_eq!(alter(&mut world, Action::FailOver, &[]), ErrorCode::None);
+    assert_eq!(grow(&mut world, 3), ErrorCode::None);
+    assert_eq!(state(&world.image, 1, 2), Some(MirrorPartitionState::Promoted(0)));
+
+    let mut world = promoted_cluster();
+    report(&mut world, 1, 0, State::Diverged);
+    assert_eq!(grow(&mut world, 3), ErrorCode::InvalidRequest);
+    report(&mut world, 1, 1, State::Diverged);
+    assert_eq!(grow(&mut world, 3), ErrorCode::None);
+    assert_snapshot_is_complete(&world.image);
+    assert_eq!(alter(&mut world, Action::Revert, &[]), ErrorCode::InvalidRequest);
+    assert_eq!(alter(&mut world, Action::Delete, &[]), ErrorCode::None);
 }
 
 /// An operator adds partitions to `orders`.
@@ -355,6 +375,7 @@ fn only_the_leader_may_report() {
             broker_epoch: world.epoch(broker).get(),
             partitions: vec![v1::MirrorPartitionReport {
                 topic_epoch: 0,
+                complete_ms: 0,
                 topic_id: topic_id_bytes(key),
                 partition: 0,
                 leader_epoch,

@@ -31,6 +31,8 @@ const NAMED_RECORDS_MAX: usize = 10;
 const SHORT_BATCH_BYTES_MAX: usize = 128 << 10;
 /// The work for one record is limited, but a request can have millions of them.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
+/// Time for a mirror to copy a schema that a producer has just registered in the source cluster.
+const SCHEMA_COPY_DELAY: Duration = Duration::from_millis(500);
 
 /// The batches of a request that must not be written.
 #[derive(Default)]
@@ -151,11 +153,22 @@ impl TopicRules {
             Some(latest) => latest,
             None => {
                 threads.pause();
+                if self.settings.rejects && self.are_schemas_copied() {
+                    tokio::time::sleep(SCHEMA_COPY_DELAY).await;
+                }
                 caught_up.insert(topic.catch_up().await)
             }
         };
         let snapshot = latest.clone().map_err(|_| ErrorCode::NotEnoughReplicas)?;
         self.check_with(snapshot, records, threads).await
+    }
+
+    /// Whether the registry's topic follows another cluster.
+    fn are_schemas_copied(&self) -> bool {
+        let image = self.gateway.metadata().image();
+        let topic = image.topic_by_name(self.gateway.schema_registry().topic.name());
+        let copy = topic.and_then(|topic| image.mirrors().topic(topic.id));
+        copy.is_some_and(|copy| !copy.is_promoted(1))
     }
 
     async fn check_with(

@@ -1,7 +1,7 @@
 //! Mirrors: changes go to the controllers, and descriptions combine the metadata with the replies of all brokers.
 
 use strom_kafka_codec::messages::*;
-use strom_metadata::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
+use strom_metadata::{MIRROR_CHECKS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_proto::v1::alter_mirror_request::Action;
@@ -41,6 +41,20 @@ impl BrokerMirrors for FakeBroker {
                 is_on_both_sides: self.id.get() == 1,
             }],
         }))
+    }
+
+    async fn check_source(
+        &self,
+        request: Request<v1::CheckSourceRequest>,
+    ) -> Result<Response<v1::CheckSourceReply>, Status> {
+        self.called("check_source")?;
+        let mut reply = v1::CheckSourceReply::default();
+        match request.into_inner().mirror.as_str() {
+            "forgotten" if self.id.get() == 2 => reply.problem = "cannot read the file".into(),
+            "split" => reply.source_cluster_id = format!("cluster-{}", self.id),
+            _ => {}
+        }
+        Ok(Response::new(reply))
     }
 }
 
@@ -145,4 +159,27 @@ async fn errors_of_the_controllers_reach_the_client() {
     };
     let missing = cluster.send(0, &missing).await;
     assert_eq!(missing.error_code, ErrorCode::ResourceNotFound as i16);
+}
+
+#[tokio::test]
+async fn each_broker_must_reach_the_same_source() {
+    let cluster = Cluster::with_topics().await.at_level(MIRROR_CHECKS_LEVEL).await;
+    for (mirror, problem) in [
+        ("old", None),
+        (
+            "forgotten",
+            Some("Broker 2 cannot use the source cluster: cannot read the file"),
+        ),
+        ("split", Some("different clusters")),
+        ("../old", Some("The name of a mirror")),
+    ] {
+        let request = AlterMirrorRequest {
+            mirror: mirror.into(),
+            ..alter(Action::CheckSource, &[])
+        };
+        let checked = cluster.send(0, &request).await;
+        assert_eq!(checked.error_code == 0, problem.is_none(), "{checked:?}");
+        let message = checked.error_message.as_deref().unwrap_or_default();
+        assert!(message.contains(problem.unwrap_or_default()), "{message}");
+    }
 }
