@@ -65,7 +65,7 @@ fn failed(mirror: &MirrorFacts) -> Option<Finding> {
                 "These topics have failed: {}.",
                 listed(&mirror.failed_topics)
             ))
-            .advice("If you delete a failed topic here, the mirror copies it again from the start.")
+            .advice("This cluster may have the only copy of some records. strom mirror failover keeps them, and makes a topic an ordinary one. strom mirror recopy copies a topic again, if the source cluster has all its records.")
     })
 }
 

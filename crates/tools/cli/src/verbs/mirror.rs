@@ -2,13 +2,20 @@
 
 mod alter;
 mod check;
+mod committed_records;
 mod create;
 mod delete;
 mod describe;
+mod direct_writes;
+mod durability;
 mod failover;
+mod last_values;
+mod move_registry;
 mod names;
 mod plan;
 mod promote;
+mod recopy;
+mod registry;
 mod revert;
 mod source;
 mod switch;
@@ -32,6 +39,8 @@ Examples:
   strom mirror check old                           compares both clusters
   strom mirror promote old --topics orders,clicks  makes copies ordinary topics, which no longer need the source
   strom mirror revert old --topics orders          makes promoted topics follow the source again
+  strom mirror move-registry old                   takes over the topic of the source's schema registry
+  strom mirror recopy old --topics orders          copies a failed topic again
   strom mirror failover old --all                  promotes without the source cluster
 
 Each broker finds the source cluster in /etc/strom/mirrors/NAME.properties: bootstrap.servers, and other client
@@ -57,6 +66,8 @@ enum MirrorVerb {
     Check(check::CheckArgs),
     Promote(promote::PromoteArgs),
     Revert(revert::RevertArgs),
+    MoveRegistry(move_registry::MoveRegistryArgs),
+    Recopy(recopy::RecopyArgs),
     Failover(failover::FailoverArgs),
     Delete(delete::DeleteArgs),
 }
@@ -77,12 +88,16 @@ pub(crate) async fn run(args: MirrorArgs, output: &mut Output) -> Result<(), Err
     require_support(&client, level, feature).await?;
     match &args.verb {
         MirrorVerb::Plan(_) => Ok(()),
-        MirrorVerb::Create(args) => create::run(args, &client, output).await,
+        MirrorVerb::Create(create) => Box::pin(create::run(create, &args.connect, output)).await,
         MirrorVerb::Alter(args) => alter::run(args, &client, output).await,
         MirrorVerb::Describe(args) => describe::run(args, &client, output).await,
         MirrorVerb::Check(check) => check::run(check, &args.connect, output).await,
-        MirrorVerb::Promote(args) => promote::run(args, &client, output).await,
+        MirrorVerb::Promote(promote) => promote::run(promote, &args.connect, output).await,
         MirrorVerb::Revert(args) => revert::run(args, &client, output).await,
+        MirrorVerb::MoveRegistry(registry) => {
+            Box::pin(move_registry::run(registry, &args.connect, output)).await
+        }
+        MirrorVerb::Recopy(recopy) => Box::pin(recopy::run(recopy, &args.connect, output)).await,
         MirrorVerb::Failover(args) => failover::run(args, &client, output).await,
         MirrorVerb::Delete(args) => delete::run(args, &client, output).await,
     }
