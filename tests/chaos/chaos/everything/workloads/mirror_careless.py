@@ -11,9 +11,10 @@ from chaos.everything.workloads.mirror import NAME, Mirror
 from chaos.everything.workloads.mirror_producers import PlainWriter
 
 Command = list[str]
-# A command in a message, with its options and their values.
-ADVICE = re.compile(rf"strom mirror ([a-z-]+) {NAME}((?: --topics [\w.,-]+| --[a-z-]+)*)")
-CONFIRMED = {"promote", "revert", "delete", "recopy", "move-registry"}
+# A command in a message, with its topics and flags.
+ADVICE = re.compile(rf"strom mirror ([a-z-]+) {NAME}(?: --topics ([\w.,-]+))?((?: --[a-z-]+)*)")
+WAITING = {"promote", "revert", "move-registry"}
+CONFIRMED = WAITING | {"delete", "recopy"}
 
 
 class CarelessOperator(Workload):
@@ -33,7 +34,7 @@ class CarelessOperator(Workload):
                 done = set() if done >= commands.keys() else done
                 done.add(name := self.rng.choice(sorted(commands.keys() - done)))
                 for _ in range(self.rng.choice([1, 1, 2])):
-                    self.execute(commands[name], {command[0] for command in commands.values() if "--all" not in command})
+                    self.execute(commands[name], {command[0] for command in commands.values() if "--cancel" not in command})
         with mirror.operating:
             if not mirror.is_switched():
                 mirror.wait("waiting promotions are cancelled", lambda: mirror.command("promote", "--all", "--cancel") is not None)
@@ -68,10 +69,11 @@ class CarelessOperator(Workload):
         return self.at_any_time() | revert | {"promote": ["promote", *topics]}
 
     def execute(self, command: Command, verbs: set[str]) -> None:
-        """Also follows the advice that the command prints. Other verbs, such as `failover`, give up records on purpose."""
-        for verb, options in dict.fromkeys(ADVICE.findall(self.attempt(command))):
-            if verb in verbs and "--force" not in options:
-                self.attempt([verb, *options.split()])
+        """Also follows the advice that the command prints, unless that would rightly switch a topic or end the mirror."""
+        in_use = {topic.name for topic in self.mirror.topics}
+        for verb, topics, options in dict.fromkeys(ADVICE.findall(self.attempt(command))):
+            if verb in verbs and "--force" not in options and not (topics and in_use.isdisjoint(topics.split(","))):
+                self.attempt([verb, *["--topics", topics] * bool(topics), *options.split(), *["--wait", "1s"] * (verb in WAITING)])
 
     def attempt(self, command: Command) -> str:
         run, verb = self.run, command[0]
