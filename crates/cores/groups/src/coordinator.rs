@@ -20,6 +20,7 @@ mod replay;
 mod share_groups;
 mod share_states;
 mod sides;
+mod source_offsets;
 mod streams_groups;
 mod trash;
 mod txn_offset_commit;
@@ -104,6 +105,10 @@ impl Coordinator {
             Event::OffsetDelete(request, delete) => self.on_offset_delete(step, request, &delete),
             Event::DeleteGroups(request, group_ids) => self.on_delete_groups(step, request, &group_ids),
             Event::HandBack(group_id) => self.on_hand_back(step, &group_id),
+            Event::RemoveMembers(group_id) => self.groups.remove_members(step, &group_id),
+            Event::StoreSourceOffsets(group_id, offsets) => {
+                self.groups.store_source_offsets(step, &group_id, offsets);
+            }
             Event::Appended { token } => self.on_appended(step, token),
             Event::AppendFailed { token, error } => self.on_append_failed(step, token, error),
             Event::TopicsDeleted(topics) => self.on_topics_deleted(step, &topics),

@@ -42,6 +42,12 @@ pub enum Event {
     /// This group has gone back to the source cluster of a mirror. It keeps its offsets. The event is ignored while the
     /// group has members or is being changed. [`crate::Coordinator::side`] shows the outcome.
     HandBack(String),
+    /// This group also has members in the source cluster of a mirror. Those here are removed, as if their sessions had
+    /// expired. The event is ignored while the group is being changed.
+    RemoveMembers(String),
+    /// A mirror has handled these offsets of a group in its source cluster. The event may be ignored, so it is repeated.
+    /// [`crate::Coordinator::source_offsets`] shows the outcome.
+    StoreSourceOffsets(String, Vec<(TopicPartition, Offset)>),
     /// The records of this append are committed: the high watermark has passed them.
     Appended {
         token: AppendToken,

@@ -38,6 +38,12 @@ pub enum Record {
         /// Its topic id names the restored topic that last got the offset, or is zero. `None` = a tombstone.
         value: Option<OffsetCommitValue>,
     },
+    /// An offset of the group in the source cluster of a mirror. Kafka has no such record.
+    SourceOffset {
+        key: OffsetKey,
+        /// `None` = a tombstone.
+        offset: Option<Offset>,
+    },
     GroupMetadata {
         group: Arc<str>,
         value: GroupMetadataValue,
@@ -64,7 +70,8 @@ impl Record {
         match self {
             Record::OffsetCommit { key, .. }
             | Record::OffsetTombstone { key }
-            | Record::TrashedOffset { key, .. } => &key.group,
+            | Record::TrashedOffset { key, .. }
+            | Record::SourceOffset { key, .. } => &key.group,
             Record::GroupMetadata { group, .. }
             | Record::GroupTombstone { group }
             | Record::ConsumerGroup { group, .. }

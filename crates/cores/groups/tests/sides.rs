@@ -1,11 +1,13 @@
 //! The stored side of a group, for mirrors.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use strom_groups::{
-    Config, ConsumerGroupHeartbeat, Event, JoinGroup, OffsetCommit, OffsetCommitPartition, Protocol,
-    ShareGroupHeartbeat, ShareGroupRequest, ShareOffset,
+    Config, ConsumerGroupHeartbeat, DeliveryState, Event, JoinGroup, OffsetCommit, OffsetCommitPartition,
+    Protocol, Reply, ShareGroupHeartbeat, ShareGroupRequest, ShareOffset, ShareStateBatch,
+    StreamsGroupHeartbeat, StreamsTopology, Subtopology, TopicPartition,
 };
 use strom_types::GroupSide::{self, Here, Returned, Source};
 use strom_types::{LeaderEpoch, Offset, RequestId, TopicId};
@@ -14,6 +16,13 @@ use crate::harness::Shell;
 use crate::harness::consumer::Cluster;
 
 type MakeEvent = fn(RequestId) -> Event;
+
+const FINISHED: ShareStateBatch = ShareStateBatch {
+    first_offset: 8,
+    last_offset: 99,
+    state: DeliveryState::Acknowledged,
+    delivery_count: 2,
+};
 
 fn share(request: RequestId, action: ShareGroupRequest) -> Event {
     Event::ShareGroup {
@@ -47,6 +56,7 @@ fn set_start_offset(request: RequestId) -> Event {
         topic: "t".to_owned(),
         partition: 0,
         start_offset: 7,
+        batches: vec![FINISHED],
     };
     share(request, ShareGroupRequest::AlterOffsets(vec![offset]))
 }
@@ -87,6 +97,26 @@ fn join_share(request: RequestId) -> Event {
         ..ShareGroupHeartbeat::default()
     };
     share(request, ShareGroupRequest::Heartbeat(heartbeat))
+}
+
+fn join_streams(request: RequestId) -> Event {
+    let subtopology = Subtopology {
+        source_topics: BTreeSet::from(["t".into()]),
+        ..Subtopology::default()
+    };
+    let heartbeat = StreamsGroupHeartbeat {
+        group_id: "g".to_owned(),
+        member_id: "m".to_owned(),
+        rebalance_timeout_ms: 10_000,
+        topology: Some(StreamsTopology {
+            epoch: 0,
+            subtopologies: BTreeMap::from([("0".into(), subtopology)]),
+        }),
+        owned_tasks: Some(BTreeSet::new()),
+        process_id: Some("p".to_owned()),
+        ..StreamsGroupHeartbeat::default()
+    };
+    Event::StreamsGroupHeartbeat(request, Box::new(heartbeat))
 }
 
 fn shell_with_topic() -> Shell {
@@ -168,4 +198,79 @@ fn only_a_member_of_the_group_shows_that_it_runs() {
         send(&mut shell, join);
         assert!(shell.coordinator.last_heartbeat("g").is_some());
     }
+}
+
+#[test]
+fn members_of_all_types_are_removed() {
+    let types: [(MakeEvent, MakeEvent); 4] = [
+        (commit, join_classic),
+        (commit, join_consumer),
+        (commit, join_streams),
+        (set_start_offset, join_share),
+    ];
+    for (copy, join) in types {
+        let mut shell = shell_with_topic();
+        for event in [copy, join] {
+            send(&mut shell, event);
+            shell.append_all();
+        }
+        assert!(shell.coordinator.has_members("g"));
+        shell.step(Event::RemoveMembers("g".to_owned()));
+        shell.append_all();
+        assert!(!shell.coordinator.has_members("g") && !shell.coordinator.has_session("g", "m"));
+        // The initial delay of a rebalance ends.
+        shell.advance(Duration::from_secs(60));
+        shell.append_all();
+        shell.step(Event::HandBack("g".to_owned()));
+        assert_stored(&mut shell, Returned);
+    }
+}
+
+#[test]
+fn copied_ranges_are_stored_and_can_be_read_without_fencing_the_leader() {
+    let mut shell = shell_with_topic();
+    send(&mut shell, set_start_offset);
+    shell.append_all();
+    shell.reload();
+    let partition = shell.coordinator.describe_share_offsets("g").unwrap()[0].partition;
+    for leader in [LeaderEpoch(3), LeaderEpoch::NONE] {
+        let request = shell.request();
+        shell.step(share(
+            request,
+            ShareGroupRequest::ReadStates(vec![(partition, leader)]),
+        ));
+        shell.append_all();
+        let Some(Reply::ShareStates(Ok(states))) = shell.reply(request) else {
+            panic!("the states are not returned");
+        };
+        let state = states[0].as_ref().unwrap();
+        assert_eq!(state.batches, [FINISHED]);
+        assert_eq!(state.leader_epoch, LeaderEpoch(3));
+    }
+}
+
+#[test]
+fn offsets_of_the_source_last_as_long_as_their_group() {
+    let store: MakeEvent = |_| {
+        let (topic, partition) = ("t".to_owned(), 0);
+        Event::StoreSourceOffsets("g".to_owned(), vec![(TopicPartition { topic, partition }, 5)])
+    };
+    let mut shell = shell_with_topic();
+    for event in [commit, store] {
+        send(&mut shell, event);
+        shell.append_all();
+    }
+    shell.reload();
+    assert_eq!(shell.coordinator.source_offsets("g")[0].1, 5);
+    send(&mut shell, store);
+    assert!(shell.in_flight.is_empty(), "nothing has changed");
+    send(&mut shell, |request| {
+        Event::DeleteGroups(request, vec!["g".to_owned()])
+    });
+    shell.append_all();
+    shell.advance(Duration::from_secs(3_600));
+    shell.append_all();
+    send(&mut shell, commit);
+    shell.append_all();
+    assert!(shell.coordinator.source_offsets("g").is_empty());
 }

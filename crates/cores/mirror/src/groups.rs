@@ -2,22 +2,27 @@
 //! copied in which direction. `K` identifies a partition.
 
 mod admission;
+mod delivered_range;
 mod offsets;
 mod partition_role;
 mod scope;
 mod share_start;
 #[cfg(test)]
 mod tests;
+mod written;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use strom_types::{GroupSide, Mono, Offset};
 
 pub use admission::{GroupWait, SourceSilence};
+pub use delivered_range::DeliveredRange;
 pub use offsets::OffsetCopy;
 pub use partition_role::{PartitionRole, SourceCommit};
 pub use scope::{GroupScope, GroupTopics, TopicRole};
 pub use share_start::ShareStart;
+use written::WrittenEnds;
+pub use written::{CopyDependency, CopyProgress, GroupWriter, SourceEnds};
 
 /// How a mirror treats groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -49,6 +54,8 @@ pub struct GroupAtSource<K> {
     /// An open transaction may change further offsets.
     pub has_unstable: bool,
     pub offsets: BTreeMap<K, SourceCommit>,
+    /// Only of a share group. No entry is empty.
+    pub ranges: BTreeMap<K, Vec<DeliveredRange>>,
 }
 
 /// What both clusters have returned for a group.
@@ -71,6 +78,8 @@ impl<K> GroupFacts<K> {
 pub enum GroupStep {
     /// It runs here. Its offsets here must not change.
     Keep,
+    /// It runs in both clusters. Only this one can keep members out, so its coordinator has to remove those here.
+    RemoveMembers,
     /// It has gone back to the source. Its coordinator has to store that.
     HandBack,
     /// Its offsets here follow the source.
@@ -85,7 +94,7 @@ enum Presence {
     GoneSince(Mono),
 }
 
-/// What a broker remembers of a group. Only the group's side is stored. All of this is lost with its coordinator.
+/// What a broker remembers of a group. Its coordinator stores only its side and the source's handled offsets.
 #[derive(Debug)]
 pub struct GroupTracker<K> {
     /// `None` before the first observation.
@@ -100,6 +109,11 @@ pub struct GroupTracker<K> {
     sent: BTreeMap<K, Offset>,
     /// When all copies were last written here.
     refreshed_at: Option<Mono>,
+    /// The ranges of a share group that were last written here.
+    ranges: BTreeMap<K, Vec<DeliveredRange>>,
+    /// Its members here were removed, and those at the source have not left since.
+    is_displaced: bool,
+    written: Option<WrittenEnds<K>>,
 }
 
 impl<K> Default for GroupTracker<K> {
@@ -111,11 +125,33 @@ impl<K> Default for GroupTracker<K> {
             uncopied: BTreeSet::new(),
             sent: BTreeMap::new(),
             refreshed_at: None,
+            ranges: BTreeMap::new(),
+            is_displaced: false,
+            written: None,
         }
     }
 }
 
 impl<K: Ord + Clone> GroupTracker<K> {
+    /// The offsets at the source whose changes have been handled, for the group's coordinator to store.
+    pub fn handled_offsets(&self) -> impl Iterator<Item = (&K, &Offset)> {
+        self.source.iter().flatten()
+    }
+
+    /// Continues with the [`handled_offsets`](Self::handled_offsets) of an earlier coordinator.
+    pub fn restore(&mut self, handled: BTreeMap<K, Offset>) {
+        if self.source.is_none() && !handled.is_empty() {
+            // Its last copy may have stayed behind them.
+            self.uncopied = handled.keys().cloned().collect();
+            self.source = Some(handled);
+        }
+    }
+
+    /// Whether members here were removed because of members that the source still has.
+    pub fn is_displaced(&self) -> bool {
+        self.is_displaced
+    }
+
     /// Call this with each answer of the source.
     pub fn observe(&mut self, now: Mono, facts: &GroupFacts<K>) -> GroupStep {
         let GroupFacts { here, source, .. } = facts;
@@ -130,6 +166,9 @@ impl<K: Ord + Clone> GroupTracker<K> {
             None if was_followed && source.has_had_members => Presence::GoneSince(now),
             None => Presence::Never,
         });
+        self.is_displaced &= source.members > 0;
+        let written = self.written.take().filter(|_| here.side != GroupSide::Here);
+        self.written = written.and_then(|written| written.observe(now, facts));
         let overtaken_at = self.overtaken_at.take();
         if here.side != GroupSide::Here {
             let offsets = source.offsets.iter();
@@ -144,6 +183,10 @@ impl<K: Ord + Clone> GroupTracker<K> {
             self.overtaken_at = Some(overtaken_at.filter(|_| had_ended).unwrap_or(now));
             if !here.has_members {
                 return GroupStep::HandBack;
+            }
+            if source.members > 0 && facts.scope.is_mirrored_here {
+                self.is_displaced = true;
+                return GroupStep::RemoveMembers;
             }
             // The source's offsets stay unhandled until the members here are gone, or turn out to run.
             if has_read_on && self.is_overtaken(here) {

@@ -7,6 +7,7 @@ mod identity;
 mod partition;
 mod reverse_pipeline;
 mod rules;
+mod source_checks;
 mod source_write;
 mod write_gate;
 mod write_queue;
@@ -14,16 +15,18 @@ mod write_queue;
 pub use copy::{
     CopyPosition, FetchLane, ForwardedWrite, MirrorCopy, MirrorEffect, MirrorFailure, MirrorGoal,
     MirrorStatus, MirrorWait, ReverseCopy, ReverseEnd, ReverseReply, ReverseRequest, SourceExtent,
-    SourceLeader, SourceOffsets, SourceRecords, WriteRoute,
+    SourceLeader, SourceOffsets, SourceRecords, TombstoneRetention, WriteRoute,
 };
 pub use groups::{
-    GroupAtSource, GroupFacts, GroupHere, GroupMode, GroupScope, GroupStep, GroupTopics, GroupTracker,
-    GroupWait, OffsetCopy, PartitionRole, ShareStart, SourceCommit, SourceSilence, TopicRole,
+    CopyDependency, CopyProgress, DeliveredRange, GroupAtSource, GroupFacts, GroupHere, GroupMode,
+    GroupScope, GroupStep, GroupTopics, GroupTracker, GroupWait, GroupWriter, OffsetCopy, PartitionRole,
+    ShareStart, SourceCommit, SourceEnds, SourceSilence, TopicRole,
 };
 pub use identity::BatchIdentity;
 pub use partition::{MirroredPartition, PartitionGoal};
 pub use reverse_pipeline::{ReversePipeline, ReverseStep, SourceHistory};
 pub use rules::Rules as MirrorRules;
+pub use source_checks::SourceChecks;
 pub use source_write::{SourceWriteError, TRY_AGAIN};
 pub use write_gate::{MirrorRole, WriteAdmission, WriteGate};
 pub use write_queue::{ForwardId, WriteHeader};

@@ -124,10 +124,10 @@ impl Coordinators {
         self.all.request(key, make_event).await
     }
 
-    /// Makes the group's coordinator store that the group has gone back to the source cluster of a mirror.
-    pub fn hand_back(&self, group: &str) {
+    /// Sends an event without a reply to the group's coordinator, if it runs on this broker.
+    pub fn notify(&self, group: &str, make_event: impl FnOnce(String) -> Event) {
         if let Ok(key) = self.partition_of(group) {
-            self.all.notify(key, Event::HandBack(group.to_owned()));
+            self.all.notify(key, make_event(group.to_owned()));
         }
     }
 

@@ -26,6 +26,8 @@ struct JoiningGroup {
     asked_at: Mono,
     /// A member has been refused since the last check began.
     is_wanted: bool,
+    /// No member with another protocol type has tried to join.
+    is_consumer: bool,
     checked_at: Option<Mono>,
     /// The end of the admission.
     admitted_until: Result<Mono, GroupWait>,
@@ -41,11 +43,16 @@ pub(crate) struct GroupGate {
 
 impl GroupGate {
     /// Call this when a new member wants to join. With this error, clients of all protocols try again.
-    pub(crate) async fn pass(&self, group: &str, now: impl Fn() -> Mono) -> Result<(), ErrorCode> {
+    pub(crate) async fn pass(
+        &self,
+        group: &str,
+        is_consumer: bool,
+        now: impl Fn() -> Mono,
+    ) -> Result<(), ErrorCode> {
         let passed = async {
             loop {
                 let admitted = self.admitted.notified();
-                if self.join(group, now()) {
+                if self.join(group, is_consumer, now()) {
                     return;
                 }
                 admitted.await;
@@ -56,7 +63,7 @@ impl GroupGate {
     }
 
     /// Returns whether the member may join now.
-    fn join(&self, name: &str, now: Mono) -> bool {
+    fn join(&self, name: &str, is_consumer: bool, now: Mono) -> bool {
         let mut groups = self.groups.lock();
         if groups.len() >= GROUPS_MAX && !groups.contains_key(name) {
             return false;
@@ -64,10 +71,12 @@ impl GroupGate {
         let group = groups.entry(name.to_owned()).or_insert(JoiningGroup {
             asked_at: now,
             is_wanted: false,
+            is_consumer,
             checked_at: None,
             admitted_until: Err(GroupWait::FirstCheck),
         });
         group.asked_at = now;
+        group.is_consumer &= is_consumer;
         group.is_wanted = !group.is_admitted(now);
         if group.is_wanted {
             self.asked.notify_one();
@@ -115,6 +124,13 @@ impl GroupGate {
         groups.get(group).is_some_and(|group| group.is_admitted(now))
     }
 
+    pub(crate) fn is_consumer(&self, group: &str) -> bool {
+        self.groups
+            .lock()
+            .get(group)
+            .is_some_and(|group| group.is_consumer)
+    }
+
     /// What members wait for, by group.
     pub(crate) fn waiting(&self) -> BTreeMap<String, GroupWait> {
         let groups = self.groups.lock();
@@ -139,19 +155,19 @@ mod tests {
     fn members_wait_until_the_group_is_admitted() {
         let at = |ms| Mono(0) + Duration::from_millis(ms);
         let gate = GroupGate::default();
-        assert!(!gate.join("g", at(0)));
+        assert!(!gate.join("g", true, at(0)));
         assert_eq!(gate.due(at(0)), ["g"]);
         gate.decide("g", at(100), Err(GroupWait::Restart));
         assert_eq!(gate.waiting().get("g"), Some(&GroupWait::Restart));
         assert!(gate.due(at(700)).is_empty(), "its members may have stopped");
-        assert!(!gate.join("g", at(700)));
+        assert!(!gate.join("g", true, at(700)));
         assert_eq!(gate.due(at(700)), ["g"]);
         gate.decide("g", at(700), Ok(()));
-        assert!(gate.join("g", at(5_000)));
+        assert!(gate.join("g", true, at(5_000)));
         assert!(gate.is_admitted("g", at(5_100)));
         assert!(gate.waiting().is_empty());
         // That member has left. The group may have gone back to the source meanwhile.
-        assert!(!gate.join("g", at(7_000)));
+        assert!(!gate.join("g", true, at(7_000)));
         assert_eq!(gate.due(at(7_000)), ["g"]);
     }
 }

@@ -9,6 +9,7 @@ mod periodic;
 mod reverse_offsets;
 mod source_group;
 mod topic_roles;
+mod written_topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,11 +17,16 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::end_offsets::EndOffsets;
+use strom_groups::{Coordinator, Event};
 use strom_kafka_client::{KafkaError, TopicPartition};
 use strom_locks::Mutex;
-use strom_mirror::{GroupAtSource, GroupFacts, GroupMode, GroupTracker};
-use strom_types::{GroupSide, Mono};
+use strom_metadata::MIRRORED_GROUPS_LEVEL;
+use strom_mirror::{
+    GroupAtSource, GroupFacts, GroupMode, GroupStep, GroupTracker, PartitionRole, SourceEnds,
+};
+use strom_types::{GroupSide, Mono, Offset};
 use tokio::sync::OwnedMutexGuard;
+use tracing::info;
 
 use crate::state::MirrorState;
 use configs::CopiedConfigs;
@@ -39,6 +45,8 @@ const GROUP_MAX: Duration = Duration::from_secs(3);
 struct FollowedGroup {
     tracker: GroupTracker<TopicPartition>,
     configs: CopiedConfigs,
+    /// The tracker has got the offsets that the group's coordinator has stored.
+    is_restored: bool,
 }
 
 pub(crate) struct GroupCopier {
@@ -47,7 +55,9 @@ pub(crate) struct GroupCopier {
     ends: EndOffsets,
     followed: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<FollowedGroup>>>>,
     /// The last complete list of the source's groups.
-    listed: Mutex<Option<BTreeSet<String>>>,
+    listed: Mutex<Option<Arc<BTreeSet<String>>>>,
+    /// The source's ends when the mirror began on this broker.
+    backlog: Mutex<Option<SourceEnds<TopicPartition>>>,
     /// When the source last answered a request about groups.
     answered_at: Mutex<Mono>,
     /// When the source last answered that it has no group configs, as Kafka does before 4.0.
@@ -63,13 +73,19 @@ impl GroupCopier {
             ends: ends.shared_with_source(),
             followed: Mutex::default(),
             listed: Mutex::default(),
+            backlog: Mutex::default(),
             configs_unsupported_at: Mutex::default(),
         }
     }
 
     /// Runs until it is dropped.
     pub(crate) async fn run(self) {
-        tokio::join!(self.copy_periodically(), self.admit_groups(), self.copy_back());
+        tokio::join!(
+            self.copy_periodically(),
+            self.admit_groups(),
+            self.copy_back(),
+            self.read_backlog()
+        );
     }
 
     fn now(&self) -> Mono {
@@ -104,7 +120,60 @@ impl GroupCopier {
 
     async fn lock(&self, group: &str) -> OwnedMutexGuard<FollowedGroup> {
         let followed = Arc::clone(self.followed.lock().entry(group.to_owned()).or_default());
-        followed.lock_owned().await
+        let mut followed = followed.lock_owned().await;
+        if !followed.is_restored
+            && let Some(handled) = self.handled_offsets(group).await
+        {
+            followed.tracker.restore(handled);
+            followed.is_restored = true;
+        }
+        followed
+    }
+
+    /// The source's offsets that the group's coordinator has stored. `None` while it does not run here.
+    async fn handled_offsets(&self, group: &str) -> Option<BTreeMap<TopicPartition, Offset>> {
+        let (coordinators, name) = (self.broker.coordinators(), group.to_owned());
+        let read_state = move |core: &Coordinator| core.source_offsets(&name);
+        let stored = coordinators.read_state(coordinators.partition_of(group).ok()?, read_state);
+        let stored = stored.await.ok()?.into_iter();
+        let stored = stored.map(|(key, offset)| (TopicPartition::new(&key.topic, key.partition), offset));
+        let mut stored = BTreeMap::from_iter(stored);
+        if !stored.is_empty() {
+            let roles = self.roles();
+            stored.retain(|key, _| roles.of_partition(key) != PartitionRole::Outside);
+        }
+        Some(stored)
+    }
+
+    fn store_handled_offsets(&self, group: &str, tracker: &GroupTracker<TopicPartition>) {
+        let offsets = tracker.handled_offsets().map(|(key, offset)| {
+            let (topic, partition) = (key.topic.to_string(), key.partition);
+            (strom_groups::TopicPartition { topic, partition }, *offset)
+        });
+        let offsets = Vec::from_iter(offsets);
+        if !offsets.is_empty() && self.broker.metadata().image().feature_level() >= MIRRORED_GROUPS_LEVEL {
+            let event = |group| Event::StoreSourceOffsets(group, offsets);
+            self.broker.coordinators().notify(group, event);
+        }
+    }
+
+    /// Passes the facts to the tracker, and its decision to the group's coordinator.
+    fn observe(
+        &self,
+        group: &str,
+        tracker: &mut GroupTracker<TopicPartition>,
+        facts: &GroupFacts<TopicPartition>,
+    ) -> GroupStep {
+        let (coordinators, step) = (self.broker.coordinators(), tracker.observe(self.now(), facts));
+        match step {
+            GroupStep::HandBack => coordinators.notify(group, Event::HandBack),
+            GroupStep::RemoveMembers => {
+                info!(mirror = %self.mirror.settings.name, group, "removing the members of a group that runs at the source");
+                coordinators.notify(group, Event::RemoveMembers);
+            }
+            GroupStep::Copy | GroupStep::Keep => {}
+        }
+        step
     }
 
     fn facts(
@@ -129,6 +198,7 @@ impl GroupCopier {
                 has_had_members: source.has_had_members,
                 has_unstable: source.committed.has_unstable,
                 offsets,
+                ranges: source.share.ranges.clone(),
             },
         }
     }

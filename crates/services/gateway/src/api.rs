@@ -70,6 +70,7 @@ mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
 mod raft_voters;
+mod read_share_group_state;
 mod rebootstrap;
 mod restored_topics;
 mod sasl;

@@ -1,6 +1,6 @@
 //! Groups that wait in a standby cluster, move to it, and go back.
 
-use strom_cluster::codes::{COORDINATOR_LOAD_IN_PROGRESS, NONE};
+use strom_cluster::codes::{COORDINATOR_LOAD_IN_PROGRESS, NONE, UNKNOWN_MEMBER_ID};
 use strom_cluster::group::{Member, wait_coordinator};
 use strom_cluster::raw::RawClient;
 use strom_cluster::requests::{alter_config, create_topic, delete_topic, produce_values};
@@ -10,9 +10,11 @@ use strom_kafka_codec::messages::alter_share_group_offsets_request::{
 };
 use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResource;
 use strom_kafka_codec::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use strom_kafka_codec::messages::read_share_group_state_request::{PartitionData, ReadStateData};
 use strom_kafka_codec::messages::{
     AlterMirrorRequest, AlterShareGroupOffsetsRequest, DescribeConfigsRequest, DescribeMirrorsRequest,
-    DescribeShareGroupOffsetsRequest, LeaveGroupRequest, ShareGroupHeartbeatRequest,
+    DescribeShareGroupOffsetsRequest, LeaveGroupRequest, ReadShareGroupStateRequest,
+    ShareGroupHeartbeatRequest,
 };
 use strom_testkit::Cluster;
 use tempfile::TempDir;
@@ -23,6 +25,7 @@ use super::{
 };
 
 const SHARE_GROUP: &str = "workers";
+const TOPIC_RESOURCE: i8 = 2;
 const GROUP_RESOURCE: i8 = 32;
 const RESET_CONFIG: &str = "share.auto.offset.reset";
 /// Actions of AlterMirror.
@@ -80,7 +83,20 @@ async fn start_offset(raw: &mut RawClient) -> i64 {
             topics: None,
         }],
     };
-    raw.call(0, &request).await.groups[0].topics[0].partitions[0].start_offset
+    let topic = raw.call(0, &request).await.groups.remove(0).topics.remove(0);
+    let request = ReadShareGroupStateRequest {
+        group_id: SHARE_GROUP.into(),
+        topics: vec![ReadStateData {
+            topic_id: topic.topic_id,
+            partitions: vec![PartitionData::default()],
+        }],
+    };
+    let stored = raw.call(0, &request).await.results.remove(0).partitions.remove(0);
+    assert_eq!(
+        (stored.error_code, stored.start_offset),
+        (NONE, topic.partitions[0].start_offset)
+    );
+    stored.start_offset
 }
 
 async fn reset_config(cluster: &Cluster) -> Option<String> {
@@ -217,4 +233,66 @@ async fn offsets_in_a_recreated_topic_are_not_copied() {
     .await;
     switch(&target, FAIL_OVER, PROMOTED).await;
     assert_begins_at_the_end(&target).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_are_removed_while_their_group_runs_at_the_source() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    read_all(&source, &target).await;
+    let (mut old, mut new) = (connect(&source).await, connect(&target).await);
+    let (mut moved, mut back) = (Member::new(GROUP), Member::new(GROUP));
+    for (member, raw) in [(&mut moved, &mut new), (&mut back, &mut old)] {
+        member.session_timeout_ms = 600_000;
+        assert_eq!(member.join(raw).await.error_code, NONE);
+        assert_eq!(member.sync(raw, &[]).await.error_code, NONE);
+    }
+    until("the member is removed", || async {
+        (moved.heartbeat(&mut connect(&target).await).await == UNKNOWN_MEMBER_ID).then_some(())
+    })
+    .await;
+    moved.send_join(&mut new).await;
+    assert_eq!(
+        moved.joined(&mut new).await.error_code,
+        COORDINATOR_LOAD_IN_PROGRESS
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_waits_for_a_compacted_topic_in_which_it_has_no_offsets() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let mut old = connect(&source).await;
+    let (key, value) = ("cleanup.policy", "compact");
+    assert_eq!(
+        alter_config(&mut old, (TOPIC_RESOURCE, TOPIC), key, value).await,
+        NONE
+    );
+    wait_coordinator(&mut old, GROUP).await;
+    let mut member = Member::new(GROUP);
+    assert_eq!(member.join(&mut old).await.error_code, NONE);
+    assert_eq!(member.sync(&mut old, &[]).await.error_code, NONE);
+    let leave = LeaveGroupRequest {
+        group_id: GROUP.into(),
+        member_id: member.id.into(),
+        ..Default::default()
+    };
+    assert_eq!(old.call(1, &leave).await.error_code, NONE);
+    let target = forwarding_target(&source, &folder).await;
+    assert_eq!(delete_topic(&mut old, TOPIC).await, NONE);
+    create_topic(&mut old, TOPIC, 2, &[(key, value)]).await;
+    wait_state(&target, FAILED).await;
+    wait_coordinator(&mut connect(&target).await, GROUP).await;
+    until("the group waits", || async {
+        let (mut new, mut member) = (connect(&target).await, Member::new(GROUP));
+        member.send_join(&mut new).await;
+        assert_eq!(
+            member.joined(&mut new).await.error_code,
+            COORDINATOR_LOAD_IN_PROGRESS
+        );
+        waits_for(&target, GROUP, "its state").await.then_some(())
+    })
+    .await;
+    switch(&target, FAIL_OVER, PROMOTED).await;
+    let joined = Member::new(GROUP).join(&mut connect(&target).await).await;
+    assert_eq!(joined.error_code, NONE);
 }

@@ -72,6 +72,7 @@ impl Coordinator {
         }
         self.groups.delete_remaining_share_states(step);
         self.groups.expire_trashed_offsets(step);
+        self.groups.expire_source_offsets(step);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::source_offsets::SourceOffsets;
 use crate::appends::Appends;
 use crate::classic::ClassicGroup;
 use crate::config::{Config, GroupConfig};
@@ -29,6 +30,7 @@ pub(super) struct Groups {
     applied_offsets: u64,
     pub(super) transactions: Transactions,
     pub(super) trashed_offsets: TrashedOffsets,
+    pub(super) source_offsets: SourceOffsets,
     /// Groups with offsets that still have to move to or from the trash.
     pub(super) moving_groups: BTreeSet<Arc<str>>,
     pub(super) timers: Timers,
@@ -51,6 +53,7 @@ impl Groups {
             applied_offsets: 0,
             transactions: Transactions::default(),
             trashed_offsets: TrashedOffsets::default(),
+            source_offsets: SourceOffsets::default(),
             moving_groups: BTreeSet::new(),
             timers: Timers::default(),
             appends: Appends::default(),
@@ -285,6 +288,7 @@ impl Groups {
         self.timers.clear();
         self.touched.clear();
         self.trashed_offsets = TrashedOffsets::default();
+        self.source_offsets = SourceOffsets::default();
         self.moving_groups.clear();
         self.transactions = Transactions::default();
         self.usage = Usage::default();

@@ -21,6 +21,7 @@ impl Groups {
             Record::OffsetCommit { .. } | Record::OffsetTombstone { .. } | Record::TrashedOffset { .. } => {
                 self.apply_offset(record);
             }
+            Record::SourceOffset { key, offset } => self.source_offsets.apply(key, *offset),
             Record::GroupMetadata { group, value } => {
                 let classic = ClassicGroup::from_record(Arc::clone(group), value);
                 self.get_or_new(group).kind = GroupKind::Classic(Box::new(classic));
@@ -117,6 +118,7 @@ impl Groups {
             Record::OffsetCommit { .. } | Record::OffsetTombstone { .. } | Record::TrashedOffset { .. } => {
                 self.apply_offset(record);
             }
+            Record::SourceOffset { key, offset } => self.source_offsets.apply(key, *offset),
             Record::GroupMetadata { .. }
             | Record::ConsumerGroup { .. }
             | Record::ShareGroup { .. }

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use strom_types::{GroupSide, Mono};
 
 use super::Coordinator;
-use crate::context::Step;
-use crate::event::Event;
+use super::groups::Groups;
+use crate::classic::ClassicGroup;
+use crate::context::{Context, Step};
+use crate::event::{Event, LeavingMember};
 use crate::group::{Group, GroupKind};
 use crate::timers::Timer;
 
@@ -65,4 +67,38 @@ impl Coordinator {
                 GroupKind::Streams(group) => group.become_classic(cx),
             });
     }
+}
+
+impl Groups {
+    pub(super) fn remove_members(&mut self, step: &mut Step<'_>, group_id: &str) {
+        let Some(group) = self.get(group_id).filter(|_| self.has_topics) else {
+            return;
+        };
+        if group.kind.modern().is_some_and(|group| !group.is_idle()) {
+            return;
+        }
+        let members: Vec<Arc<str>> = match &group.kind {
+            GroupKind::Classic(group) => group.members.keys().chain(&group.pending_join).cloned().collect(),
+            GroupKind::Consumer(group) => group.latest.members.keys().cloned().collect(),
+            GroupKind::Share(group) => group.latest.members.keys().cloned().collect(),
+            GroupKind::Streams(group) => group.latest.members.keys().cloned().collect(),
+        };
+        self.with_classic(step, group_id, |group, cx| remove_classic(group, cx, &members));
+        self.with_modern_group(step, group_id, |group, cx| {
+            for member in &members {
+                group.on_session_timer(cx, member);
+            }
+        });
+        self.drop_if_pristine(group_id);
+    }
+}
+
+/// The end of a session would spare the members that wait for a rebalance.
+fn remove_classic(group: &mut ClassicGroup, cx: &mut Context<'_>, members: &[Arc<str>]) {
+    let leaving = members.iter().map(|member| LeavingMember {
+        member_id: member.to_string(),
+        group_instance_id: None,
+        reason: "the group runs in the source cluster of a mirror".to_owned(),
+    });
+    group.on_leave(cx, &Vec::from_iter(leaving));
 }

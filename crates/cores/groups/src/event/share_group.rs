@@ -2,13 +2,14 @@
 
 use strom_types::{ErrorCode, LeaderEpoch, Offset, TopicIdPartition};
 
-use crate::delivery_state::SharePartitionState;
+use crate::delivery_state::{SharePartitionState, ShareStateBatch};
 use crate::replies::{ConsumerGroupHeartbeatReply, Reply};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ShareGroupRequest {
     Heartbeat(ShareGroupHeartbeat),
     /// Partition leaders read delivery states before they serve a partition. The reply is [`Reply::ShareStates`].
+    /// With [`LeaderEpoch::NONE`], it has the committed state, and no leader is fenced.
     ReadStates(Vec<(TopicIdPartition, LeaderEpoch)>),
     /// Each state contains the epoch of the leader that writes it. The reply is [`Reply::ShareErrors`], as for the
     /// other requests.
@@ -39,6 +40,8 @@ pub struct ShareOffset {
     pub partition: i32,
     /// -1 = to be determined by `share.auto.offset.reset`.
     pub start_offset: Offset,
+    /// The later records that the group has received in the source cluster of a mirror. Otherwise empty.
+    pub batches: Vec<ShareStateBatch>,
 }
 
 impl ShareGroupHeartbeat {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strom_types::{ErrorCode, LeaderEpoch, RequestId, TopicIdPartition};
 
 use super::group::{DeferredReply, ShareGroup};
-use super::partitions::{StateChange, UNSET_OFFSET};
+use super::partitions::StateChange;
 use crate::appends::Waiter;
 use crate::context::Context;
 use crate::delivery_state::SharePartitionState;
@@ -104,16 +104,24 @@ impl ShareGroup {
             return cx.reply(request, Reply::ShareErrors(Err(ErrorCode::NonEmptyGroup)));
         }
         let state_epoch = self.latest.epoch.saturating_add(1);
+        let limits = &cx.config.limits;
+        let is_full = cx.usage.bytes >= limits.all_members_bytes_max;
         let mut records = Vec::new();
         let errors = offsets.iter().map(|wanted| {
             let topic = cx.topics.get(&wanted.topic);
             let Some(topic) = topic.filter(|topic| topic.has_partition(wanted.partition)) else {
                 return ErrorCode::UnknownTopicOrPartition;
             };
-            if wanted.start_offset < UNSET_OFFSET {
+            let mut state = SharePartitionState::starting_at(wanted.start_offset, state_epoch);
+            // The records of further batches are delivered again.
+            let batches = wanted.batches.iter().take(limits.share_batches_max);
+            state.batches.extend(batches);
+            if !state.normalize() {
                 return ErrorCode::InvalidRequest;
             }
-            let state = SharePartitionState::starting_at(wanted.start_offset, state_epoch);
+            if is_full && !state.batches.is_empty() {
+                return ErrorCode::CoordinatorNotAvailable;
+            }
             records.push(ShareGroupRecord::Partition {
                 partition: TopicIdPartition::new(topic.id, wanted.partition),
                 value: Some(Arc::new(state)),

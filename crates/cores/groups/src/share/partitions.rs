@@ -84,6 +84,9 @@ impl SharePartitions {
     ) -> Result<(Arc<SharePartitionState>, bool), ErrorCode> {
         let unknown = ErrorCode::UnknownTopicOrPartition;
         let known = self.partitions.get_mut(&partition).ok_or(unknown)?;
+        if leader == LeaderEpoch::NONE {
+            return Ok((known.committed.clone().ok_or(unknown)?, false));
+        }
         let state = known.latest().cloned().ok_or(unknown)?;
         let is_fenced = Some(leader) < known.next_leader || leader < state.leader_epoch;
         if is_fenced || leader < LeaderEpoch(0) {

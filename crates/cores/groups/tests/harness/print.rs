@@ -94,7 +94,7 @@ pub(crate) fn print_record(record: &Record, cluster: &Cluster) -> String {
                 members.join(" ")
             )
         }
-        Record::TrashedOffset { .. } => format!("{record:?}"),
+        Record::TrashedOffset { .. } | Record::SourceOffset { .. } => format!("{record:?}"),
         Record::GroupTombstone { group } => format!("{group} gone"),
         Record::ConsumerGroup { group, record } => consumer::print_record(group, record, cluster),
         Record::StreamsGroup { group, record } => streams::print_record(group, record),

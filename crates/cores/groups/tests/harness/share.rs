@@ -56,6 +56,7 @@ pub(crate) fn event(
                     topic,
                     partition,
                     start_offset: offset.parse().expect("an offset"),
+                    batches: Vec::new(),
                 }
             });
             ShareGroupRequest::AlterOffsets(offsets.collect())

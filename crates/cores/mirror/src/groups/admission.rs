@@ -36,8 +36,14 @@ pub enum GroupWait {
     Topics,
     #[error("the copy of the records before its offset in {0}")]
     Records(String),
-    #[error("the failover or deletion of a failed topic that it reads")]
+    #[error("the copy of {} in {partition}, which it may have written", quantity(*count, "record"))]
+    Written { partition: String, count: i64 },
+    #[error("the end offsets of {0}, to which it may have written")]
+    WrittenEnd(String),
+    #[error("the failover or a new copy of a failed topic that it reads")]
     FailedTopic,
+    #[error("the failover or a new copy of the failed partition {0}, which may contain its state")]
+    FailedState(String),
     #[error("its offsets ({0})")]
     Offsets(String),
     #[error("its configs ({0})")]
@@ -76,10 +82,9 @@ impl GroupTopics {
 
 impl<K: Ord + Clone> GroupTracker<K> {
     /// A group that begins without its last offsets could skip records, or still run at the source. So it must have run
-    /// here last, be unknown at the source, or have lost the source.
+    /// here last, or have lost the source. After the promotion of all topics, it may also be unknown at the source.
     pub fn admit_without_source(
         &self,
-        now: Mono,
         mode: GroupMode,
         here: &GroupHere<K>,
         topics: GroupTopics,
@@ -94,10 +99,11 @@ impl<K: Ord + Clone> GroupTracker<K> {
         }
         let has_copies = topics.here > Some(TopicRole::Outside);
         let is_unlisted = silence.is_unlisted && silence.outage >= OUTAGE_MIN;
-        let is_recent = self.overtaken_at.is_some_and(|at| now.since(at) < OUTAGE_MIN);
+        // The source may have been switched off on purpose. That must not block all new groups.
+        let is_promoted = topics.mirror == TopicRole::Promoted;
         match here.side {
-            GroupSide::Here if !is_recent && !self.is_overtaken(here) => Ok(()),
-            GroupSide::Source if is_unlisted && !has_copies => Ok(()),
+            GroupSide::Here if self.overtaken_at.is_none() => Ok(()),
+            GroupSide::Source if is_promoted && is_unlisted && !has_copies => Ok(()),
             _ => Err(GroupWait::Source(silence.reason)),
         }
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use strom_types::{GroupSide, Mono, Offset};
 
-use super::{GroupFacts, GroupHere, GroupMode, GroupTracker, SourceCommit};
+use super::delivered_range::within;
+use super::{DeliveredRange, GroupFacts, GroupHere, GroupMode, GroupTracker, SourceCommit};
 
 /// Copies are written again after this time, or they would expire here.
 const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
@@ -14,9 +15,11 @@ const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OffsetCopy<K> {
     pub commits: BTreeMap<K, Offset>,
+    /// What a share group has received after the offsets in `commits`.
+    pub ranges: BTreeMap<K, Vec<DeliveredRange>>,
     /// The end of a partition is unknown, so its offset is left out.
     pub lacks_ends: bool,
-    /// The partitions whose records are not known to be here up to the group's offset.
+    /// The partitions whose records are not known to be here up to the group's offset and its last range.
     pub uncopied: BTreeSet<K>,
 }
 
@@ -53,14 +56,16 @@ impl<K: Ord + Clone> GroupTracker<K> {
     }
 
     fn differing_positions<'a>(
-        &self,
+        &'a self,
         now: Mono,
         facts: &'a GroupFacts<K>,
     ) -> impl Iterator<Item = (&'a K, SourceCommit, Offset)> {
         let is_stale = self.is_stale(now);
         facts.source.offsets.iter().filter_map(move |(key, commit)| {
             let position = commit.position_here()?;
-            (is_stale || facts.here.offsets.get(key) != Some(&position)).then_some((key, *commit, position))
+            let has_ranges = facts.source.ranges.contains_key(key) || self.ranges.contains_key(key);
+            (is_stale || has_ranges || facts.here.offsets.get(key) != Some(&position))
+                .then_some((key, *commit, position))
         })
     }
 
@@ -75,6 +80,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     ) -> OffsetCopy<K> {
         let mut copy = OffsetCopy {
             commits: BTreeMap::new(),
+            ranges: BTreeMap::new(),
             lacks_ends: false,
             uncopied: BTreeSet::new(),
         };
@@ -83,7 +89,18 @@ impl<K: Ord + Clone> GroupTracker<K> {
                 copy.lacks_ends = true;
                 continue;
             };
-            copy.uncopied.extend((source > end).then(|| key.clone()));
+            let ranges = facts
+                .source
+                .ranges
+                .get(key)
+                .map(Vec::as_slice)
+                .unwrap_or_default();
+            let received_end = ranges.iter().map(|range| range.last.saturating_add(1)).max();
+            let received_end = received_end.and_then(|offset| commit.role.position_here(offset));
+            let received_end = received_end.unwrap_or(source).max(source);
+            copy.uncopied.extend((received_end > end).then(|| key.clone()));
+            // After a failover, other records get the offsets from `end` on.
+            let ranges = Some(within(ranges, source..received_end.min(end))).filter(|all| !all.is_empty());
             let (wanted, before) = (source.min(end), self.known_position(key, commit.role));
             let is_due = match facts.here.offsets.get(key) {
                 None => true,
@@ -91,7 +108,11 @@ impl<K: Ord + Clone> GroupTracker<K> {
                 Some(&here) if wanted > here => {
                     is_last || before != Some(source) || self.uncopied.contains(key)
                 }
-                Some(&here) if wanted == here => self.is_stale(now),
+                Some(&here) if wanted == here => {
+                    self.is_stale(now)
+                        || ranges.as_ref() != self.ranges.get(key)
+                        || (is_last && ranges.is_some())
+                }
                 // A new leader has not confirmed its reverse copy yet.
                 Some(&here) if here <= source => false,
                 // The group has read the records in between here. Only a reset at the source sets it back.
@@ -103,6 +124,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
             };
             if is_due {
                 copy.commits.insert(key.clone(), wanted);
+                copy.ranges.extend(ranges.map(|ranges| (key.clone(), ranges)));
             }
         }
         copy
@@ -110,6 +132,8 @@ impl<K: Ord + Clone> GroupTracker<K> {
 
     /// Call this when the offsets of `copy` are committed here.
     pub fn record_copy(&mut self, now: Mono, facts: &GroupFacts<K>, copy: &OffsetCopy<K>) {
+        self.ranges.retain(|key, _| !copy.commits.contains_key(key));
+        self.ranges.extend(copy.ranges.clone());
         // Otherwise a reset in a partition that was left out would be forgotten.
         if !copy.lacks_ends {
             self.record_source(&facts.source.offsets);

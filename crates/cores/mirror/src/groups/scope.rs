@@ -30,6 +30,8 @@ pub struct GroupScope {
     pub role: TopicRole,
     /// Otherwise the group may use any topic of the mirror, as a Connect cluster does.
     pub is_known: bool,
+    /// Otherwise its members here do not work on the source's records, or an operator has given up the source.
+    pub is_mirrored_here: bool,
 }
 
 impl GroupTopics {
@@ -43,6 +45,7 @@ impl GroupTopics {
         GroupScope {
             role: known.unwrap_or(self.mirror),
             is_known: known.is_some(),
+            is_mirrored_here: self.here.unwrap_or(self.mirror).min(self.mirror) > TopicRole::FailedOver,
         }
     }
 }

@@ -48,6 +48,11 @@ impl ShareStart {
             .is_none_or(|(end, lag)| end.saturating_sub(lag) > start)
     }
 
+    /// Number of finished records that a group receives again if it continues at `offset`. `None` = unknown.
+    pub fn repeated_from(self, offset: Offset) -> Option<i64> {
+        Some(self.counted?.saturating_sub(offset).max(0))
+    }
+
     /// A lag of 0 ends with the next record. The offset that it has proven stays while the source counts that many
     /// finished records. Otherwise the step back to the reported offset would look like a reset.
     fn offset(self, known: Option<Offset>) -> Offset {
@@ -106,6 +111,18 @@ mod tests {
             assert_eq!(ShareStart::may_be_late(100, lag, end), may_be_late);
             assert_eq!(ShareStart::reported(100, lag, end).offset(None), offset);
         }
+    }
+
+    #[test]
+    fn finished_records_are_repeated_only_if_their_offsets_are_unknown() {
+        let repeated = |start: ShareStart| start.repeated_from(start.offset(None));
+        assert_eq!(repeated(ShareStart::reported(100, Some(1), Some(200))), Some(99));
+        assert_eq!(repeated(ShareStart::reported(100, Some(0), Some(200))), Some(0));
+        assert_eq!(repeated(ShareStart::reported(100, None, None)), None);
+        assert_eq!(
+            repeated(ShareStart::stored(100, vec![101..=199, 300..=310])),
+            Some(0)
+        );
     }
 
     #[test]

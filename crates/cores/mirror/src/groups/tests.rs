@@ -1,5 +1,7 @@
 //! Tests of the decisions for groups. Each group reads one partition.
 
+mod moves;
+
 use std::time::Duration;
 
 use super::GroupMode::{Forwarding, ReadOnly, Standby};
@@ -37,6 +39,7 @@ fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset)
             has_had_members: true,
             has_unstable: false,
             offsets: BTreeMap::from([(0, commit)]),
+            ranges: BTreeMap::new(),
         },
     }
 }
@@ -154,9 +157,11 @@ fn few_groups_begin_without_the_source() {
     let cases = [
         // mode, side, its topics here, all topics, seconds of silence after a list without it → begins
         (ReadOnly, Source, None, Following, None, false),
-        (ReadOnly, Source, None, Following, Some(29), false),
-        (ReadOnly, Source, None, Following, Some(30), true),
-        (ReadOnly, Source, Some(Following), Following, Some(30), false),
+        (ReadOnly, Source, None, Following, Some(3_600), false),
+        (ReadOnly, Source, None, Promoted, None, false),
+        (ReadOnly, Source, None, Promoted, Some(29), false),
+        (ReadOnly, Source, None, Promoted, Some(30), true),
+        (ReadOnly, Source, Some(Promoted), Promoted, Some(30), false),
         (ReadOnly, Source, Some(FailedOver), Following, None, true),
         (ReadOnly, Here, Some(Following), Following, None, true),
         (Forwarding, Returned, Some(Promoted), Promoted, None, false),
@@ -174,7 +179,7 @@ fn few_groups_begin_without_the_source() {
         };
         let group = group(mode, side, None, 0).here;
         let admitted =
-            Tracker::default().admit_without_source(at(0), mode, &group, topics(here, None, mirror), silence);
+            Tracker::default().admit_without_source(mode, &group, topics(here, None, mirror), silence);
         assert_eq!(admitted.is_ok(), begins, "{case:?}");
     }
 }
@@ -388,27 +393,23 @@ fn a_partition_that_only_the_source_reads_keeps_its_offset_there() {
 fn a_silent_source_does_not_end_a_run_there() {
     for mode in [Forwarding, Standby] {
         let (mut tracker, mut facts) = (Tracker::default(), running(Some(40), 40, 0));
-        let admits = |tracker: &Tracker, here: &GroupHere<u8>, seconds: u64| {
+        let admits = |tracker: &Tracker, here: &GroupHere<u8>| {
             let silence = SourceSilence {
                 reason: String::new(),
                 is_unlisted: false,
-                // The source answers with errors.
-                outage: Duration::ZERO,
+                outage: Duration::from_secs(3_600),
             };
             let topics = topics(Some(Following), None, Following);
-            tracker
-                .admit_without_source(at(1 + seconds), mode, here, topics, silence)
-                .is_ok()
+            tracker.admit_without_source(mode, here, topics, silence).is_ok()
         };
-        assert!(admits(&tracker, &facts.here, 0));
+        assert!(admits(&tracker, &facts.here));
         facts.source.members = 1;
         tracker.observe(at(1), &facts);
-        assert!(!admits(&tracker, &facts.here, 3_600));
+        assert!(!admits(&tracker, &facts.here));
         let mut later = running(Some(40), 40, 2).here;
         for has_members in [true, false] {
             later.has_members = has_members;
-            assert!(!admits(&tracker, &later, 29));
-            assert_eq!(admits(&tracker, &later, 30), has_members || mode != Standby);
+            assert!(!admits(&tracker, &later));
         }
     }
 }

@@ -1,56 +1,64 @@
-//! The records that a share group has finished after its start offset, from Kafka's share coordinators.
+//! The delivery states of a share group's records after its start offset.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use futures::future::join_all;
 use strom_kafka_codec::ByteStr;
 use strom_kafka_codec::messages::read_share_group_state_request::{PartitionData, ReadStateData};
-use strom_kafka_codec::messages::read_share_group_state_response::PartitionResult;
+use strom_kafka_codec::messages::read_share_group_state_response::{PartitionResult, StateBatch};
 use strom_kafka_codec::messages::{ReadShareGroupStateRequest, ReadShareGroupStateResponse};
 use strom_types::{ErrorCode, Offset};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::Client;
+use crate::{Client, KafkaError};
 
 /// Time limit for all requests. A broker that hangs must not cost the caller its own deadline.
 const READ_MAX: Duration = Duration::from_secs(1);
 /// Kafka stores any other epoch, which could fence the partition's leader.
 const NO_LEADER_EPOCH: i32 = -1;
-/// The final delivery states.
-const ACKNOWLEDGED: i8 = 2;
-const ARCHIVED: i8 = 4;
 
 /// What a share coordinator has stored for one partition.
-#[derive(Debug, PartialEq, Eq)]
-pub struct StoredShareState {
-    pub start_offset: Offset,
-    /// Acknowledged and archived records.
-    pub finished: Vec<RangeInclusive<Offset>>,
+#[derive(Debug, PartialEq)]
+pub enum StoredShareState {
+    Stored {
+        start_offset: Offset,
+        batches: Vec<StateBatch>,
+    },
+    /// Another request may succeed.
+    Unavailable,
 }
 
+/// By topic id and partition index.
+pub type StoredShareStates = BTreeMap<(Uuid, i32), StoredShareState>;
+
 impl StoredShareState {
-    fn of(result: &PartitionResult) -> Option<Self> {
-        let batches = result.state_batches.iter();
-        let finished = batches.filter(|batch| matches!(batch.delivery_state, ACKNOWLEDGED | ARCHIVED));
-        (result.error_code == 0 && result.start_offset >= 0).then(|| StoredShareState {
-            start_offset: result.start_offset,
-            finished: finished
-                .map(|batch| batch.first_offset..=batch.last_offset)
-                .collect(),
-        })
+    /// `None` if the request is refused.
+    fn of(result: PartitionResult) -> Option<Self> {
+        let error = KafkaError::from_code("", result.error_code, None);
+        match error.map(|error| error.code()) {
+            None if result.start_offset >= 0 => Some(Self::Stored {
+                start_offset: result.start_offset,
+                batches: result.state_batches,
+            }),
+            Some(Some(
+                ErrorCode::NotCoordinator
+                | ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::CoordinatorLoadInProgress,
+            )) => Some(Self::Unavailable),
+            _ => None,
+        }
     }
 }
 
-/// The states of partitions, by topic id and index. Leaves out those that cannot be read: the request needs
-/// ClusterAction on the cluster, and only Kafka answers it.
+/// Leaves out the partitions for which the cluster refuses the request. It needs ClusterAction on the cluster, and Strom
+/// serves it from feature level 10 on.
 pub async fn stored_share_states(
     client: &Client,
     group: &str,
     partitions: &[(Uuid, i32)],
-) -> BTreeMap<(Uuid, i32), StoredShareState> {
+) -> StoredShareStates {
     let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
     for &(topic_id, partition) in partitions {
         topics.entry(topic_id).or_default().push(PartitionData {
@@ -66,19 +74,34 @@ pub async fn stored_share_states(
                 .map(|(topic_id, partitions)| ReadStateData { topic_id, partitions }),
         ),
     };
-    let mut states = BTreeMap::new();
     if request.topics.is_empty() {
-        return states;
+        return StoredShareStates::new();
     }
-    let responses = Box::pin(read_states(client, &request)).await;
-    for topic in responses.iter().flat_map(|response| &response.results) {
-        for result in &topic.partitions {
-            states.extend(
-                StoredShareState::of(result).map(|state| ((topic.topic_id, result.partition), state)),
-            );
+    match Box::pin(read_states(client, &request)).await {
+        Ok(responses) => merge(responses),
+        Err(KafkaError::Unsupported { .. }) => StoredShareStates::new(),
+        Err(_) => {
+            let keys = partitions.iter();
+            keys.map(|key| (*key, StoredShareState::Unavailable)).collect()
         }
     }
-    states
+}
+
+/// The answer of a partition's coordinator counts, and not those of the other brokers.
+fn merge(responses: Vec<ReadShareGroupStateResponse>) -> StoredShareStates {
+    let mut states = BTreeMap::new();
+    for topic in responses.into_iter().flat_map(|response| response.results) {
+        for result in topic.partitions {
+            let state = states
+                .entry((topic.topic_id, result.partition))
+                .or_insert(Some(StoredShareState::Unavailable));
+            if *state == Some(StoredShareState::Unavailable) {
+                *state = StoredShareState::of(result);
+            }
+        }
+    }
+    let states = states.into_iter();
+    states.filter_map(|(key, state)| Some((key, state?))).collect()
 }
 
 /// Each partition has its own coordinator. FindCoordinator is not used, because Kafka answers a user without
@@ -86,23 +109,23 @@ pub async fn stored_share_states(
 async fn read_states(
     client: &Client,
     request: &ReadShareGroupStateRequest,
-) -> Vec<ReadShareGroupStateResponse> {
+) -> Result<Vec<ReadShareGroupStateResponse>, KafkaError> {
     let deadline = client.deadline().within(READ_MAX);
     let read = |broker: Option<i32>| async move {
         let connection = match broker {
-            Some(broker) => client.broker(broker, deadline).await.ok()?,
-            None => client.any(deadline).await.ok()?,
+            Some(broker) => client.broker(broker, deadline).await?,
+            None => client.any(deadline).await?,
         };
-        connection.call(deadline, |_| request.clone()).await.ok()
+        connection.call(deadline, |_| request.clone()).await
     };
-    let mut responses = Vec::from_iter(read(None).await);
+    let mut responses = vec![read(None).await?];
     if responses.iter().any(needs_other_brokers)
         && let Ok(Ok(brokers)) = timeout(deadline.remaining(), client.broker_ids()).await
     {
         let reads = Vec::from_iter(brokers.into_iter().map(Some).map(read));
         responses.extend(join_all(reads).await.into_iter().flatten());
     }
-    responses
+    Ok(responses)
 }
 
 fn needs_other_brokers(response: &ReadShareGroupStateResponse) -> bool {
@@ -112,28 +135,33 @@ fn needs_other_brokers(response: &ReadShareGroupStateResponse) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use strom_kafka_codec::messages::read_share_group_state_response::StateBatch;
+    use strom_kafka_codec::messages::read_share_group_state_response::ReadStateResult;
 
     use super::*;
 
     #[test]
-    fn only_acknowledged_and_archived_records_are_finished() {
-        let batch = |delivery_state: i8| StateBatch {
-            first_offset: i64::from(delivery_state) * 10,
-            last_offset: i64::from(delivery_state) * 10 + 9,
-            delivery_state,
-            delivery_count: 1,
+    fn only_the_answer_of_the_coordinator_counts() {
+        let response = |code: &ErrorCode| ReadShareGroupStateResponse {
+            results: vec![ReadStateResult {
+                topic_id: Uuid::nil(),
+                partitions: vec![PartitionResult {
+                    error_code: *code as i16,
+                    start_offset: 5,
+                    ..Default::default()
+                }],
+            }],
         };
-        let state = |error_code, start_offset| {
-            StoredShareState::of(&PartitionResult {
-                error_code,
-                start_offset,
-                state_batches: (0..6).map(batch).collect(),
-                ..Default::default()
-            })
+        let state = |codes: &[ErrorCode]| merge(codes.iter().map(response).collect()).into_values().next();
+        let other = ErrorCode::NotCoordinator;
+        let stored = StoredShareState::Stored {
+            start_offset: 5,
+            batches: Vec::new(),
         };
-        assert_eq!(state(0, 0).unwrap().finished, [20..=29, 40..=49]);
-        assert_eq!(state(0, -1), None);
-        assert_eq!(state(ErrorCode::NotCoordinator as i16, 0), None);
+        assert_eq!(state(&[other, ErrorCode::None, other]), Some(stored));
+        assert_eq!(state(&[other, other]), Some(StoredShareState::Unavailable));
+        assert_eq!(
+            state(&[other, ErrorCode::ClusterAuthorizationFailed, other]),
+            None
+        );
     }
 }

@@ -26,6 +26,9 @@ const NO_TIMESTAMP: i64 = -1;
 /// The record type of offsets in the trash. The key continues with the deleted topic's id and the offset's own key, and
 /// the value is that of an offset. Kafka's tools and earlier releases skip types that they do not know.
 const TRASHED_OFFSET_TYPE: i16 = 1001;
+/// The record type of a group's offsets in the source cluster of a mirror. The key continues with the offset's own key,
+/// and the value is an int64.
+const SOURCE_OFFSET_TYPE: i16 = 1002;
 
 /// Fails if a string is too long for its field.
 pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
@@ -35,6 +38,15 @@ pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
         Record::TrashedOffset { key, topic_id, value } => {
             let value = value.as_ref().map(encode_offset).transpose()?;
             (encode_trashed_key(key, *topic_id)?, value)
+        }
+        Record::SourceOffset { key, offset } => {
+            let key = [
+                SOURCE_OFFSET_TYPE.to_be_bytes().as_slice(),
+                &encode_offset_key(key)?,
+            ]
+            .concat();
+            let value = offset.map(|offset| Bytes::copy_from_slice(&offset.to_be_bytes()));
+            (Bytes::from(key), value)
         }
         Record::GroupMetadata { group, value } => (encode_group_key(group)?, Some(encode_group(value)?)),
         Record::GroupTombstone { group } => (encode_group_key(group)?, None),
@@ -59,6 +71,7 @@ pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record
             offset_record(offset_key(&key.group, &key.topic, key.partition), value)?
         }
         TRASHED_OFFSET_TYPE => trashed_record(key.clone(), value)?,
+        SOURCE_OFFSET_TYPE => source_offset_record(key.clone(), value)?,
         wire::GroupMetadataKey::TYPE => {
             let key: wire::GroupMetadataKey = wire::decode_key(key.clone())?;
             let group = shared(&key.group);
@@ -170,6 +183,17 @@ fn trashed_record(mut key: Bytes, value: Option<&Bytes>) -> Result<Record, Decod
         key: offset_key(&key.group, &key.topic, key.partition),
         topic_id: TopicId::from_bytes(topic_id.to_be_bytes()),
         value: value.map(offset_value).transpose()?,
+    })
+}
+
+fn source_offset_record(mut key: Bytes, value: Option<&Bytes>) -> Result<Record, DecodeError> {
+    let offset = value.map(|value| value.clone().try_get_i64()).transpose();
+    let offset = key.try_get_i16().and(offset);
+    let offset = offset.map_err(|_| DecodeError::Invalid("source offset"))?;
+    let key: wire::OffsetCommitKey = wire::decode_key(key)?;
+    Ok(Record::SourceOffset {
+        key: offset_key(&key.group, &key.topic, key.partition),
+        offset,
     })
 }
 

@@ -7,7 +7,7 @@ use strom_mirror::{GroupStep, GroupWait, SourceSilence, TopicRole};
 use tracing::info;
 
 use super::local_groups::LocalGroup;
-use super::source_group::SourceGroup;
+use super::source_group::{Ranges, SourceGroup};
 use super::{FollowedGroup, GroupCopier};
 
 /// Number of groups that are checked at the same time. If the source hangs, each such round takes seconds.
@@ -27,6 +27,9 @@ impl GroupCopier {
     async fn admit(&self, name: &str) {
         let mut followed = self.lock(name).await;
         let admission = Box::pin(self.check(name, &mut followed)).await;
+        if admission.is_ok() {
+            self.store_handled_offsets(name, &followed.tracker);
+        }
         self.mirror.gate.decide(name, self.now(), admission);
     }
 
@@ -56,7 +59,7 @@ impl GroupCopier {
         };
         followed
             .tracker
-            .admit_without_source(self.now(), self.mode(), &local.here, topics, silence)?;
+            .admit_without_source(self.mode(), &local.here, topics, silence)?;
         info!(mirror = %self.mirror.settings.name, group = name, "members join a group without an answer of the source");
         Ok(())
     }
@@ -70,15 +73,16 @@ impl GroupCopier {
         source: &SourceGroup,
     ) -> Result<(), GroupWait> {
         let facts = self.facts(&self.roles(), local, source, &followed.tracker);
-        let step = followed.tracker.observe(self.now(), &facts);
-        if step == GroupStep::HandBack {
-            self.broker.coordinators().hand_back(name);
-        }
+        let step = self.observe(name, &mut followed.tracker, &facts);
         followed.tracker.admit(self.now(), &facts)?;
         match step {
-            GroupStep::HandBack => return Err(GroupWait::Coordinator),
+            GroupStep::HandBack | GroupStep::RemoveMembers => return Err(GroupWait::Coordinator),
             GroupStep::Copy if facts.scope.role != TopicRole::FailedOver => {}
             GroupStep::Copy | GroupStep::Keep => return Ok(()),
+        }
+        // Members at the source are admissible only if they read other topics. They belong to another application.
+        if source.members == 0 {
+            Box::pin(self.check_written_topics(client, name, &mut followed.tracker, &facts)).await?;
         }
         let copy = self.copy_offsets(name, &mut followed.tracker, &facts, source, true);
         let copy = copy.await.map_err(GroupWait::Offsets)?;
@@ -92,7 +96,7 @@ impl GroupCopier {
             let ends = self.request(Box::pin(client.list_offsets(&wanted, false))).await;
             let offsets = copy.out_of_range(&facts, &ends.unwrap_or_default());
             let offsets = offsets.map_err(|key| GroupWait::Records(key.to_string()))?;
-            let written = self.write(name, &offsets, source).await;
+            let written = self.write(name, &offsets, &Ranges::new(), source).await;
             written.map_err(|error| GroupWait::Offsets(error.to_string()))?;
         }
         match self

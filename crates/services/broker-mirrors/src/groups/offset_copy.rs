@@ -1,16 +1,22 @@
 //! Writes the source's offsets of a group to its coordinator here.
 
+use std::collections::BTreeMap;
+
 use strom_broker_core::end_offsets::EndRequest;
 use strom_groups::{
-    Event, OffsetCommit, OffsetCommitPartition, Reply, RequestId, ShareGroupRequest, ShareOffset,
+    DeliveryState, Event, OffsetCommit, OffsetCommitPartition, Reply, RequestId, ShareGroupRequest,
+    ShareOffset, ShareStateBatch,
 };
 use strom_kafka_client::TopicPartition;
 use strom_kafka_client::consume::offsets::Offsets;
-use strom_mirror::{GroupFacts, GroupTracker, OffsetCopy};
+use strom_mirror::{DeliveredRange, GroupFacts, GroupTracker, OffsetCopy};
 use strom_types::{ErrorCode, LeaderEpoch, TopicId};
 
 use super::GroupCopier;
-use super::source_group::SourceGroup;
+use super::source_group::{Ranges, SourceGroup};
+
+/// Number of a share group's ranges after which its further partitions get another append. This limits its size.
+const RANGES_PER_APPEND: usize = 20_000;
 
 impl GroupCopier {
     /// Commits the offsets that differ from those here. `is_last` is for the copy right before the group begins here.
@@ -26,7 +32,7 @@ impl GroupCopier {
         let ends = self.shared_ends(&tracker.differing(now, facts)).await;
         let copy = tracker.copy(now, facts, &ends, is_last);
         if !copy.commits.is_empty() {
-            let written = self.write(group, &copy.commits, source).await;
+            let written = self.write(group, &copy.commits, &copy.ranges, source).await;
             written.map_err(|error| format!("cannot commit its offsets here: {error}"))?;
         }
         tracker.record_copy(now, facts, &copy);
@@ -51,27 +57,34 @@ impl GroupCopier {
         &self,
         group: &str,
         offsets: &Offsets,
+        ranges: &Ranges,
         source: &SourceGroup,
     ) -> Result<(), ErrorCode> {
+        if !source.is_share {
+            let commit = self.commit(group, offsets, source);
+            return self.send(group, move |id| Event::OffsetCommit(id, commit)).await;
+        }
+        for offsets in share_offsets(offsets, ranges) {
+            let (group_id, action) = (group.to_owned(), ShareGroupRequest::AlterOffsets(offsets));
+            let event = move |request| Event::ShareGroup {
+                request,
+                group_id,
+                action,
+            };
+            self.send(group, event).await?;
+        }
+        Ok(())
+    }
+
+    async fn send(
+        &self,
+        group: &str,
+        make_event: impl FnOnce(RequestId) -> Event + Send + 'static,
+    ) -> Result<(), ErrorCode> {
         let coordinators = self.broker.coordinators();
-        let key = coordinators.partition_of(group)?;
-        let reply = match source.is_share {
-            true => {
-                let (group_id, action) = (group.to_owned(), start_offsets(offsets));
-                let event = move |request: RequestId| Event::ShareGroup {
-                    request,
-                    group_id,
-                    action,
-                };
-                coordinators.request(key, event).await?
-            }
-            false => {
-                let commit = self.commit(group, offsets, source);
-                coordinators
-                    .request(key, move |id| Event::OffsetCommit(id, commit))
-                    .await?
-            }
-        };
+        let reply = coordinators
+            .request(coordinators.partition_of(group)?, make_event)
+            .await?;
         let errors = match reply {
             Reply::OffsetCommit(errors) => errors,
             Reply::ShareErrors(errors) => errors?,
@@ -110,11 +123,31 @@ impl GroupCopier {
     }
 }
 
-fn start_offsets(offsets: &Offsets) -> ShareGroupRequest {
-    let offsets = offsets.iter().map(|(key, &start_offset)| ShareOffset {
-        topic: key.topic.to_string(),
-        partition: key.partition,
-        start_offset,
-    });
-    ShareGroupRequest::AlterOffsets(offsets.collect())
+/// The offsets of each append.
+fn share_offsets(offsets: &Offsets, ranges: &Ranges) -> Vec<Vec<ShareOffset>> {
+    let (mut appends, mut count) = (BTreeMap::<usize, Vec<ShareOffset>>::new(), 0);
+    for (key, &start_offset) in offsets {
+        let batches = Vec::from_iter(ranges.get(key).into_iter().flatten().map(batch));
+        count += batches.len();
+        appends
+            .entry(count / RANGES_PER_APPEND)
+            .or_default()
+            .push(ShareOffset {
+                topic: key.topic.to_string(),
+                partition: key.partition,
+                start_offset,
+                batches,
+            });
+    }
+    appends.into_values().collect()
+}
+
+/// A lock does not move, so acquired records become available.
+fn batch(range: &DeliveredRange) -> ShareStateBatch {
+    ShareStateBatch {
+        first_offset: range.first,
+        last_offset: range.last,
+        state: DeliveryState::from_id(range.state.into()).unwrap_or(DeliveryState::Available),
+        delivery_count: range.delivery_count,
+    }
 }

@@ -24,7 +24,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const LIST_MAX: Duration = Duration::from_secs(5);
 /// The name of a group that does not exist.
 const PROBED_GROUP: &str = "strom-mirror";
-const ON_BOTH_SIDES: &str = "it has members here and at the source, so records may be processed twice";
+const ON_BOTH_SIDES: &str = "it has been started in both clusters: stop its members in one of them";
 
 /// The source's groups, by name.
 struct SourceListing {
@@ -107,7 +107,7 @@ impl GroupCopier {
             .map(|group| (group.group.clone(), group))
             .collect();
         if denied.is_none() {
-            *self.listed.lock() = Some(groups.keys().cloned().collect());
+            *self.listed.lock() = Some(Arc::new(groups.keys().cloned().collect()));
         }
         Ok(SourceListing {
             client,
@@ -160,22 +160,27 @@ impl GroupCopier {
             }
         };
         let facts = self.facts(roles, &local, &source, &followed.tracker);
-        report.is_on_both_sides = facts.is_on_both_sides();
-        match followed.tracker.observe(self.now(), &facts) {
-            GroupStep::HandBack => self.broker.coordinators().hand_back(name),
-            GroupStep::Copy
-                if facts.scope.role != TopicRole::FailedOver && listing.groups.contains_key(name) =>
-            {
-                let copy = self.copy_offsets(name, &mut followed.tracker, &facts, &source, false);
-                report.problems.extend(copy.await.err());
-                if followed.configs.is_due(self.now()) {
-                    // The problems below include the error.
-                    let _ = self
-                        .copy_configs(&listing.client, name, &mut followed.configs, source.is_share)
-                        .await;
-                }
+        let step = self.observe(name, &mut followed.tracker, &facts);
+        // Connect's workers continue their tasks while they wait, so the report lasts as long.
+        report.is_on_both_sides = facts.is_on_both_sides()
+            || (followed.tracker.is_displaced() && self.mirror.gate.waiting().contains_key(name));
+        if step == GroupStep::Copy
+            && facts.scope.role != TopicRole::FailedOver
+            && listing.groups.contains_key(name)
+        {
+            let copy = self.copy_offsets(name, &mut followed.tracker, &facts, &source, false);
+            report.problems.extend(copy.await.err());
+            report.problems.extend(source.repeated_records(&facts));
+            if followed.configs.is_due(self.now()) {
+                // The problems below include the error.
+                let _ = self
+                    .copy_configs(&listing.client, name, &mut followed.configs, source.is_share)
+                    .await;
             }
-            GroupStep::Copy | GroupStep::Keep => {}
+        }
+        // Until the group has run here, the source's offsets are the newer ones anyway.
+        if local.here.side != GroupSide::Source {
+            self.store_handled_offsets(name, &followed.tracker);
         }
         report.problems.extend(followed.configs.problems(
             &self.broker.metadata().image(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
+use strom_groups::Event;
 use strom_kafka_client::admin::groups::SHARE;
 use strom_kafka_client::admin::share_groups::store_offsets;
 use strom_kafka_client::consume::offsets::Offsets;
@@ -125,7 +126,7 @@ impl GroupCopier {
         };
         let source = roles.of_commits(source);
         let Some(commits) = followed.tracker.reverse_commits(&local.here, &unsent, &source) else {
-            self.broker.coordinators().hand_back(name);
+            self.broker.coordinators().notify(name, Event::HandBack);
             return Ok(());
         };
         if !commits.is_empty() {

@@ -4,15 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strom_kafka_client::admin::groups::{GroupView, ListedGroup, SHARE, describe_group, list_groups_at};
 use strom_kafka_client::admin::share_groups::share_positions;
-use strom_kafka_client::admin::share_state::stored_share_states;
+use strom_kafka_client::admin::share_state::{StoredShareState, stored_share_states};
 use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::consume::stable_offsets::StableOffsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
-use strom_mirror::{GroupTracker, ShareStart};
-use strom_types::ErrorCode;
+use strom_kafka_codec::messages::read_share_group_state_response::StateBatch;
+use strom_mirror::{DeliveredRange, GroupFacts, GroupTracker, PartitionRole, ShareStart};
+use strom_types::{ErrorCode, quantity};
 use tokio::time::timeout;
 
 use super::GROUP_MAX;
+
+pub(super) type Ranges = BTreeMap<TopicPartition, Vec<DeliveredRange>>;
+
+/// Where a share group stands in each partition that it has read.
+#[derive(Debug, Default)]
+pub(super) struct ShareStates {
+    starts: BTreeMap<TopicPartition, ShareStart>,
+    pub(super) ranges: Ranges,
+}
 
 /// The default is a group that does not exist.
 #[derive(Debug, Default)]
@@ -27,7 +37,7 @@ pub(super) struct SourceGroup {
     pub(super) is_assigned: bool,
     pub(super) committed: StableOffsets,
     /// A share group has these instead of committed offsets.
-    share_starts: BTreeMap<TopicPartition, ShareStart>,
+    pub(super) share: ShareStates,
 }
 
 /// Limits the time for requests about one group.
@@ -98,9 +108,9 @@ impl SourceGroup {
         coordinator: i32,
     ) -> Result<Self, KafkaError> {
         let read = match self.is_share {
-            true => Box::pin(share_starts(client, group))
+            true => Box::pin(share_states(client, group))
                 .await
-                .map(|starts| self.share_starts = starts),
+                .map(|states| self.share = states),
             false => client
                 .stable_offsets(group, coordinator)
                 .await
@@ -119,32 +129,45 @@ impl SourceGroup {
         tracker: &GroupTracker<TopicPartition>,
     ) -> Result<Offsets, KafkaError> {
         let found = SourceGroup {
-            share_starts: share_starts(client, group).await?,
+            share: share_states(client, group).await?,
             ..SourceGroup::default()
         };
         Ok(found.offsets(tracker))
     }
 
     pub(super) fn offsets(&self, tracker: &GroupTracker<TopicPartition>) -> Offsets {
-        let (committed, started) = (self.committed.offsets.iter(), self.share_starts.iter());
+        let (committed, started) = (self.committed.offsets.iter(), self.share.starts.iter());
         let committed = committed.map(|(key, committed)| (key.clone(), committed.offset));
         let started = started.map(|(key, start)| (key.clone(), tracker.share_offset(key, *start)));
         committed.chain(started).collect()
     }
 
+    /// A message if a share group would receive finished records again after its move.
+    pub(super) fn repeated_records(&self, facts: &GroupFacts<TopicPartition>) -> Option<String> {
+        let commits = facts.source.offsets.iter();
+        let commits = commits.filter(|(_, commit)| commit.role != PartitionRole::Outside);
+        let mut counts = commits
+            .filter_map(|(key, commit)| Some(self.share.starts.get(key)?.repeated_from(commit.offset)));
+        let records = match counts.try_fold(0, |sum: i64, count| Some(sum.saturating_add(count?))) {
+            Some(0) => return None,
+            Some(count) => quantity(count, "finished record"),
+            None => "an unknown number of finished records".to_owned(),
+        };
+        Some(format!(
+            "it would receive {records} again, because the source does not return their offsets. The mirror's user needs \
+             ClusterAction there, and a Strom cluster needs feature level 10"
+        ))
+    }
+
     /// The topics that the group reads or has read. May contain a topic more than once.
     pub(super) fn topics(&self) -> impl Iterator<Item = &str> {
-        let keys = self.committed.offsets.keys().chain(self.share_starts.keys());
+        let keys = self.committed.offsets.keys().chain(self.share.starts.keys());
         keys.map(|key| &*key.topic)
             .chain(self.read.iter().map(String::as_str))
     }
 }
 
-/// Where a share group stands in each partition that it has read.
-async fn share_starts(
-    client: &Client,
-    group: &str,
-) -> Result<BTreeMap<TopicPartition, ShareStart>, KafkaError> {
+async fn share_states(client: &Client, group: &str) -> Result<ShareStates, KafkaError> {
     let mut positions = share_positions(client, group).await?;
     let mut wanted = OffsetSpecs::new();
     for (key, position) in &positions {
@@ -161,19 +184,46 @@ async fn share_starts(
         // Only a lag that is newer than the end proves that records are finished.
         positions = share_positions(client, group).await?;
     }
-    let mut unproven = Vec::new();
+    let mut unfinished = Vec::new();
     for (key, position) in &positions {
-        if late.contains(key) && position.lag != Some(0) {
-            unproven.push((position.topic_id, key.partition));
-        }
+        unfinished.extend((position.lag != Some(0)).then_some((position.topic_id, key.partition)));
     }
-    let mut states = stored_share_states(client, group, &unproven).await;
-    let starts = positions.into_iter().map(|(key, position)| {
-        let start = match states.remove(&(position.topic_id, key.partition)) {
-            Some(state) => ShareStart::stored(state.start_offset, state.finished),
-            None => ShareStart::reported(position.start_offset, position.lag, ends.get(&key).copied()),
+    let mut stored = stored_share_states(client, group, &unfinished).await;
+    let mut states = ShareStates::default();
+    for (key, position) in positions {
+        let start = match stored.remove(&(position.topic_id, key.partition)) {
+            Some(StoredShareState::Stored {
+                start_offset,
+                batches,
+            }) => {
+                let ranges = Vec::from_iter(batches.iter().map(delivered));
+                let finished = ranges.iter().filter(|range| range.is_finished());
+                let finished = finished.map(|range| range.first..=range.last).collect();
+                states
+                    .ranges
+                    .extend((!ranges.is_empty()).then(|| (key.clone(), ranges)));
+                ShareStart::stored(start_offset, finished)
+            }
+            // A short outage must not make the group repeat its finished records.
+            Some(StoredShareState::Unavailable) if late.contains(&key) => {
+                return Err(KafkaError::Server {
+                    subject: format!("delivery state of {key} in group {group}"),
+                    code: ErrorCode::CoordinatorNotAvailable,
+                    message: None,
+                });
+            }
+            _ => ShareStart::reported(position.start_offset, position.lag, ends.get(&key).copied()),
         };
-        (key, start)
-    });
-    Ok(starts.collect())
+        states.starts.insert(key, start);
+    }
+    Ok(states)
+}
+
+fn delivered(batch: &StateBatch) -> DeliveredRange {
+    DeliveredRange {
+        first: batch.first_offset,
+        last: batch.last_offset,
+        state: batch.delivery_state,
+        delivery_count: batch.delivery_count.max(0),
+    }
 }

@@ -39,7 +39,7 @@ impl<'a> TopicRoles<'a> {
         }
     }
 
-    fn of_topic(&self, name: &str) -> TopicRole {
+    pub(super) fn of_topic(&self, name: &str) -> TopicRole {
         match self.mirrored(name).and_then(|topic| role(&self.image, topic)) {
             Some(role) => role,
             None if self.mirror.lacks_topic(&self.image, name) => TopicRole::Missing,

@@ -49,10 +49,11 @@ impl Groups {
         &self,
         group: &str,
         member: &str,
+        is_consumer: bool,
         make_event: impl FnOnce(strom_groups::RequestId) -> Event + Send + 'static,
         read: impl FnOnce(CoreReply) -> Option<T>,
     ) -> Result<T, ErrorCode> {
-        self.admission.admit(group, member).await?;
+        self.admission.admit(group, member, is_consumer).await?;
         self.request(group, make_event, read).await
     }
 
@@ -162,6 +163,7 @@ impl GroupCoordinator for Groups {
         let answer = self.join(
             &group,
             &member,
+            join.protocol_type == "consumer",
             move |id| Event::JoinGroup(id, join),
             |reply| match reply {
                 CoreReply::JoinGroup(reply) => Some(reply),

@@ -106,6 +106,7 @@ rows! { SERIAL:
     OffsetForLeaderEpoch => offset_for_leader_epoch::start, [Describe Topic, ClusterAction Cluster];
     PurgeTrash => trash::purge::start, (cluster Alter);
     PushTelemetry => client_telemetry::push, anyone;
+    ReadShareGroupState => read_share_group_state::start, [ClusterAction Cluster];
     RemoveRaftVoter => raft_voters::remove, (cluster Alter);
     RenewDelegationToken => delegation_tokens::renew, anyone;
     SaslAuthenticate => sasl::authenticate, anyone;

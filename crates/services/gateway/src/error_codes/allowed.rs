@@ -86,8 +86,7 @@ allowed_codes! {
             TopicAuthorizationFailed;
     }
     ShareAcknowledge {
-        whole: ShareSessionNotFound InvalidShareSessionEpoch InvalidRequest UnsupportedVersion
-            GroupAuthorizationFailed;
+        whole: ShareSessionNotFound InvalidShareSessionEpoch InvalidRequest UnsupportedVersion GroupAuthorizationFailed;
         part: CoordinatorNotAvailable NotLeaderOrFollower FencedLeaderEpoch KafkaStorageError UnknownTopicOrPartition
             UnknownTopicId InvalidRecordState InvalidRequest RequestTimedOut TopicAuthorizationFailed;
     }
@@ -179,6 +178,11 @@ allowed_codes! {
         part: CoordinatorNotAvailable NotCoordinator CoordinatorLoadInProgress GroupIdNotFound InvalidGroupId
             InvalidRequest UnsupportedVersion TopicAuthorizationFailed GroupAuthorizationFailed;
     }
+    ReadShareGroupState {
+        whole: ;
+        part: CoordinatorNotAvailable NotCoordinator CoordinatorLoadInProgress UnknownTopicOrPartition GroupIdNotFound
+            InvalidGroupId InvalidRequest UnsupportedVersion ClusterAuthorizationFailed;
+    }
     AlterShareGroupOffsets {
         whole: CoordinatorNotAvailable NotCoordinator CoordinatorLoadInProgress NonEmptyGroup GroupIdNotFound
             InvalidGroupId GroupMaxSizeReached InvalidRequest UnsupportedVersion GroupAuthorizationFailed;
@@ -212,8 +216,7 @@ allowed_codes! {
         before(ALL) CoordinatorNotAvailable => NotCoordinator;
     }
     OffsetFetch {
-        whole: NotCoordinator CoordinatorLoadInProgress GroupIdNotFound InvalidGroupId
-            GroupAuthorizationFailed;
+        whole: NotCoordinator CoordinatorLoadInProgress GroupIdNotFound InvalidGroupId GroupAuthorizationFailed;
         // From version 8 on, `part` also applies to groups.
         part: NotCoordinator CoordinatorLoadInProgress UnstableOffsetCommit UnknownMemberId IllegalGeneration
             StaleMemberEpoch GroupIdNotFound InvalidGroupId UnknownTopicOrPartition UnknownTopicId InvalidRequest
@@ -425,8 +428,7 @@ allowed_codes! {
     }
     DescribeProducers {
         whole: ;
-        part: NotLeaderOrFollower UnknownTopicOrPartition InvalidTopicException InvalidRequest
-            TopicAuthorizationFailed;
+        part: NotLeaderOrFollower UnknownTopicOrPartition InvalidTopicException InvalidRequest TopicAuthorizationFailed;
     }
     DescribeQuorum {
         whole: RequestTimedOut BrokerNotAvailable ClusterAuthorizationFailed;
@@ -452,8 +454,7 @@ allowed_codes! {
     }
     AlterClientQuotas {
         whole: ;
-        part: RequestTimedOut NotController InvalidRequest UnsupportedVersion PolicyViolation
-            ClusterAuthorizationFailed;
+        part: RequestTimedOut NotController InvalidRequest UnsupportedVersion PolicyViolation ClusterAuthorizationFailed;
     }
     DescribeUserScramCredentials {
         whole: ClusterAuthorizationFailed;

@@ -233,3 +233,18 @@ fn trashed_offsets_have_a_record_type_of_their_own() {
         }
     }
 }
+
+#[test]
+fn source_offsets_have_a_record_type_of_their_own() {
+    for offset in [Some(7), None] {
+        let key = super::offset_key(&text("g"), &text("t"), 4);
+        let record = Record::SourceOffset { key, offset };
+        let encoded = encode(&record).unwrap();
+        assert_eq!(encoded.key, hex("03ea000100016700017400000004"));
+        assert_eq!(
+            decode(&encoded.key, encoded.value.as_ref()).unwrap(),
+            Some(record)
+        );
+        assert!(decode(&encoded.key, Some(&Bytes::from_static(b"short"))).is_err());
+    }
+}

@@ -22,7 +22,7 @@ impl Groups {
         if let ShareGroupRequest::Heartbeat(heartbeat) = &action
             && heartbeat.member_epoch == JOINING
         {
-            self.admission.admit(&group, &heartbeat.member_id).await?;
+            self.admission.admit(&group, &heartbeat.member_id, true).await?;
         }
         let make_event = |request| Event::ShareGroup {
             request,

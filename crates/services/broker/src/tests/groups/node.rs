@@ -60,7 +60,7 @@ pub(super) struct StandInAdmission {
 
 #[tonic::async_trait]
 impl GroupAdmission for StandInAdmission {
-    async fn admit(&self, _: &str, _: &str) -> Result<(), ErrorCode> {
+    async fn admit(&self, _: &str, _: &str, _: bool) -> Result<(), ErrorCode> {
         self.refuses_with.lock().map_or(Ok(()), Err)
     }
 }

@@ -154,7 +154,7 @@ async fn api_versions_lists_only_served_apis() {
     let keys: BTreeSet<i16> = response.api_keys.iter().map(|api| api.api_key).collect();
     assert_eq!(
         keys.len(),
-        70,
+        71,
         "the number of served APIs changes only on purpose"
     );
     for absent in [ApiKey::InitializeShareGroupState, ApiKey::UpdateRaftVoter] {

@@ -17,7 +17,10 @@ impl ShareGroupCoordinator for FakeBroker {
         &self,
         _: Request<v1::ReadSharePartitionsRequest>,
     ) -> Reply<v1::ReadSharePartitionsReply> {
-        Err(Status::unimplemented("gateways do not call it"))
+        Ok(Response::new(v1::ReadSharePartitionsReply {
+            error: self.called("read_share_partitions")?,
+            partitions: Vec::new(),
+        }))
     }
 
     async fn write_share_partitions(

@@ -139,5 +139,6 @@ pub(in super::super) fn altered_offset(offset: v1::ShareOffset) -> core::ShareOf
         topic: offset.topic,
         partition: offset.partition,
         start_offset: offset.start_offset,
+        batches: Vec::new(),
     }
 }

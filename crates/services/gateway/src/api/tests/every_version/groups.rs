@@ -178,6 +178,15 @@ pub(super) async fn share_groups(round: &mut Round) {
         .await;
     round.api(|_| alter_offsets("orders")).await;
     round.api(|_| delete_offsets(&["orders"])).await;
+    round
+        .api(|_| ReadShareGroupStateRequest {
+            group_id: "g".into(),
+            topics: vec![read_share_group_state_request::ReadStateData {
+                partitions: vec![read_share_group_state_request::PartitionData::default()],
+                ..Default::default()
+            }],
+        })
+        .await;
 }
 
 pub(super) async fn streams_groups(round: &mut Round) {
