@@ -1,7 +1,7 @@
 //! End-to-end test of tiered storage (KIP-405): most records of a topic are only in a folder that serves as the object
 //! store.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rdkafka::consumer::{Consumer, StreamConsumer};
 use rdkafka::producer::{FutureRecord, Producer};
@@ -11,6 +11,7 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::{broker, elect_leaders, leader_and_isr, reassign, wait_in_sync};
 use strom_cluster::requests::*;
 use strom_cluster::{PATIENCE, until};
+use strom_records::{BatchBuilder, NewRecord};
 use strom_testkit::{Cluster, Wiring};
 use tempfile::TempDir;
 
@@ -98,16 +99,67 @@ async fn offset_at(cluster: &Cluster, timestamp: i64) -> (i64, i32) {
     .await
 }
 
-fn count_files(folder: &Path) -> usize {
+fn objects(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let files = entries.map(|entry| match entry.path() {
+    let files = entries.flat_map(|entry| match entry.path() {
         // The markers of the store stay.
-        path if path.ends_with("store") => 0,
-        path if path.is_dir() => count_files(&path),
-        path if path.to_string_lossy().contains(".strom-folder#") => 0,
-        _ => 1,
+        path if path.ends_with("store") => Vec::new(),
+        path if path.is_dir() => objects(&path),
+        path if path.to_string_lossy().contains(".strom-folder#") => Vec::new(),
+        path => vec![path],
     });
-    files.sum()
+    files.collect()
+}
+
+/// Writes two segments. Topics whose names have six letters differ only in their values. Returns the value and the first segment's object.
+async fn uploaded_log(raw: &mut RawClient, store: &Path, topic: &str, timestamp: i64) -> (String, PathBuf) {
+    create_topic(raw, topic, 1, &TIERED[..2]).await;
+    let value = topic.repeat(100_000);
+    for _ in 0..2 {
+        let mut batch = BatchBuilder::new();
+        let record = NewRecord {
+            timestamp,
+            key: None,
+            value: Some(value.as_bytes()),
+            headers: &[],
+        };
+        batch.push(&record).unwrap();
+        let produced = produce(raw, topic, 0, batch.build().unwrap()).await;
+        assert_eq!(produced.error_code, NONE);
+    }
+    let has_value = |path: &PathBuf| {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        !path.to_string_lossy().contains('#') && String::from_utf8_lossy(&bytes).contains(&value)
+    };
+    let object = until("the segment is uploaded", || async {
+        objects(store).into_iter().find(has_value)
+    })
+    .await;
+    (value, object)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_local_segment_stays_until_its_object_has_the_same_records() {
+    let store = TempDir::new().unwrap();
+    let mut cluster = started(&store).await;
+    cluster.allow_log("segment");
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let timestamp = now_ms();
+    let (_, foreign) = uploaded_log(&mut raw, store.path(), "orders", timestamp).await;
+    let (value, object) = uploaded_log(&mut raw, store.path(), TOPIC, timestamp).await;
+    std::fs::copy(foreign, object).unwrap();
+
+    let altered = alter_config(&mut raw, (TOPIC_RESOURCE, TOPIC), "local.retention.bytes", "1").await;
+    assert_eq!(altered, NONE);
+    until("the local segment is deleted", || async {
+        (offset_at(&cluster, EARLIEST_LOCAL).await.0 == 1).then_some(())
+    })
+    .await;
+    let read = read_all(&mut raw, TOPIC, 0, 0).await;
+    assert!(
+        read == [(0, value.clone()), (1, value)],
+        "other records were read"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -170,10 +222,10 @@ async fn consumers_read_records_that_are_only_in_the_object_store() {
     .await;
     assert_eq!(first, 8);
 
-    assert!(count_files(store.path()) > 0);
+    assert!(!objects(store.path()).is_empty());
     assert_eq!(delete_topic(&mut raw, TOPIC).await, NONE);
     until("the topic's objects are deleted", || async {
-        (count_files(store.path()) == 0).then_some(())
+        objects(store.path()).is_empty().then_some(())
     })
     .await;
 }

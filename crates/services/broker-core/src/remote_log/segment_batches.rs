@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use strom_object_store::{Error, ObjectStore};
-use strom_records::{Batch, BatchIter};
+use strom_records::{Batch, BatchHeader, BatchIter};
 use strom_remote_log::{PartitionFolder, RemoteSegment, SegmentFooter, SegmentIndexer, Upload};
 use strom_types::Offset;
 
@@ -70,9 +70,16 @@ impl SegmentBatches {
         Err(self.damaged(&format!("the batch at position {position} is incomplete")))
     }
 
-    pub async fn verify(mut self) -> Result<(), Error> {
+    /// `local` is one of the segment's batches from a replica's disk. Another log's object can match the manifest, but not that.
+    pub async fn verify(mut self, local: Option<BatchHeader>) -> Result<(), Error> {
         self.footer().await?;
-        while self.next_batches().await?.is_some() {}
+        while let Some(batches) = self.next_batches().await? {
+            if let Some(local) = local
+                && batches.iter().any(|batch| contradicts(&batch.header, &local))
+            {
+                return Err(self.damaged(&"its records are not those of the local log"));
+            }
+        }
         match self.checked.matches(&self.segment) {
             true => Ok(()),
             false => Err(self.damaged(&"its records are not those that the manifest describes")),
@@ -85,4 +92,8 @@ impl SegmentBatches {
             cause: cause.to_string(),
         }
     }
+}
+
+fn contradicts(remote: &BatchHeader, local: &BatchHeader) -> bool {
+    (remote.base_offset..remote.next_offset()).contains(&local.base_offset) && remote.crc != local.crc
 }

@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use strom_broker_core::remote_log::SegmentBatches;
 use strom_broker_core::remote_log::manifests::is_unreadable;
+use strom_log::RecordHold;
+use strom_records::BatchHeader;
 use strom_remote_log::{ConfirmedCopies, Event, RemoteSegment};
+use strom_tasks::join;
 use strom_types::Offset;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -83,7 +87,7 @@ impl RequestSender {
         let storage = &self.logs.inner.storage;
         let _permit = storage.segment_reads.acquire().await;
         let batches = SegmentBatches::new(storage.requests(), &self.folder(), segment);
-        let Err(error) = batches.verify().await else {
+        let Err(error) = batches.verify(self.local_batch(segment).await?).await else {
             return Some(());
         };
         let (topic, partition) = (self.partition.topic(), self.partition.key().partition);
@@ -93,6 +97,20 @@ impl RequestSender {
             self.logs.step(&self.partition, self.leader_epoch, event);
         }
         None
+    }
+
+    /// The segment's first batch that this replica has, too. Each replica compacts by itself, so compacted batches do not count.
+    /// The outer `None` means that it cannot be read.
+    async fn local_batch(&self, segment: RemoteSegment) -> Option<Option<BatchHeader>> {
+        let remote = self.partition.remote();
+        let compacted_end = remote.change(self.leader_epoch, |led| led.log.compacted_end())?;
+        let held = RecordHold::new(self.partition.log());
+        let from = segment.id.base_offset.max(held.start()).max(compacted_end);
+        if from >= segment.end_offset {
+            return Some(None);
+        }
+        let read = join(spawn_blocking(move || held.read(from, 1, segment.end_offset))).await;
+        Some(BatchHeader::parse(&read.ok()?.records).ok())
     }
 
     fn record_checked(&self, start: Offset) -> Option<()> {
