@@ -160,7 +160,7 @@ pub(super) fn purge(
             .find(|(source, _)| [*source, ALL_TOPICS].contains(&topic))
         {
             return Err(refuse(
-                ErrorCode::PolicyViolation,
+                ErrorCode::InvalidRequest,
                 format!(
                     "The topic '{}' is being restored from these records. Wait until it is complete, or delete it.",
                     copy.name

@@ -302,7 +302,7 @@ fn a_restore_delays_expiry_purges_and_a_downgrade() {
     for topic in [Some(id), None] {
         assert_eq!(
             refusal(purge(&mut world, topic, 1, &[])),
-            ErrorCode::PolicyViolation
+            ErrorCode::InvalidRequest
         );
     }
     assert!(set_level(&mut world, TRASH_LEVEL - 1, SafeDowngrade).is_err());
