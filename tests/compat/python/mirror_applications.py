@@ -4,6 +4,8 @@ standby cluster. Each application must give the same output as without a move.
   mirror_applications.py --form standalone|cluster|cluster3 [--dir DIR] [--only SCENARIO,...]
 """
 
+import json
+
 import share_groups
 from checks import equal, expect, wait_for
 from connect import LineWriter, Worker
@@ -94,6 +96,14 @@ def expect_idle(instance):
     expect(not instance.running() and not instance.restored(), "the instance in Strom has begun")
 
 
+def move(run, *options):
+    """Runs `strom mirror move` for the application, which has stopped, and returns the topics that it writes to."""
+    command = ["mirror", "move", MIRROR, "--group", APPLICATION, "--source-config", run.connection, "--yes", "--wait", "2m"]
+    report = json.loads(run.strom(*command, "-o", "json", *options))
+    equal(report["step"], "ready", "the last step of the move")
+    return {topic["topic"] for topic in report["topics"] if topic["is_written"]}
+
+
 def move_streams(run, protocol, starts_early):
     """The producer of the input stays at the source, so only the topics that the application writes to are promoted."""
     kafka, strom = targets(run)
@@ -107,16 +117,18 @@ def move_streams(run, protocol, starts_early):
         counts.progress()
         expect_idle(new)
     old.stop()
-    run.switch("promote", written, "--force")
-    if not starts_early:
+    if starts_early:
+        # The new instance would have to retry its transaction for the whole minute that `move` waits.
+        run.switch("promote", written, "--force")
+    else:
+        equal(move(run), written, "the topics that were promoted")
         new = start_instance(run, strom, protocol)
     wait_for("the instance to restore its state in Strom", lambda: new.running() and new.restored(), SECONDS)
     # The counts reach the source through the reverse copy.
     counts.progress()
 
     new.stop()
-    run.switch("revert", written)
-    run.wait_for_offsets(APPLICATION, run.target, run.source)
+    equal(move(run, "--back"), written, "the topics that were reverted")
     old.restart()
     counts.wait_until_running()
     counts.progress()

@@ -59,6 +59,8 @@ pub(super) struct MirrorCluster {
     pub(super) high_watermark: i64,
     pub(super) log_end: i64,
     pub(super) producers: Vec<ProducerState>,
+    /// With their producer ids.
+    pub(super) transactional_ids: Vec<(&'static str, i64)>,
     pub(super) has_acls: bool,
     /// Refuses to describe ACLs and log directories.
     pub(super) is_restricted: bool,
@@ -68,6 +70,7 @@ pub(super) struct MirrorCluster {
     /// The copy of the first partition of each mirrored topic.
     pub(super) copy: MirrorPartition,
     pub(super) mirrored: Vec<&'static str>,
+    pub(super) selected_groups: Vec<&'static str>,
     pub(super) forwards_writes: bool,
     /// Changes the copy at each description, also in the first one.
     pub(super) progress: fn(&mut MirrorPartition),
@@ -100,6 +103,7 @@ impl MirrorCluster {
             high_watermark: 100,
             log_end: 100,
             producers: Vec::new(),
+            transactional_ids: Vec::new(),
             has_acls: false,
             is_restricted: false,
             lacking_apis: Vec::new(),
@@ -109,6 +113,7 @@ impl MirrorCluster {
                 ..Default::default()
             },
             mirrored: vec!["orders"],
+            selected_groups: Vec::new(),
             forwards_writes: false,
             progress: |_| {},
             is_slow: false,
@@ -225,7 +230,7 @@ impl MirrorCluster {
                 cluster_authorized_operations: if self.is_restricted { 0 } else { i32::MIN },
                 ..Default::default()
             }),
-            ApiKey::ListTransactions => call.reply(&ListTransactionsResponse::default()),
+            ApiKey::ListTransactions => call.reply(&self.listed_transactions()),
             ApiKey::DescribeClientQuotas => call.reply(&DescribeClientQuotasResponse::default()),
             ApiKey::DescribeUserScramCredentials => {
                 call.reply(&DescribeUserScramCredentialsResponse::default())
@@ -310,6 +315,7 @@ impl MirrorCluster {
             partitions: vec![self.copy.clone()],
         });
         let mirror = DescribedMirror {
+            groups: self.selected_groups.iter().map(|&name| name.into()).collect(),
             forward_writes: self.forwards_writes,
             mirror_topics: topics.collect(),
             ..Default::default()
@@ -385,6 +391,18 @@ impl MirrorCluster {
             });
         ListGroupsResponse {
             groups: groups.collect(),
+            ..Default::default()
+        }
+    }
+
+    fn listed_transactions(&self) -> ListTransactionsResponse {
+        let state = |&(id, producer_id): &(&'static str, i64)| list_transactions_response::TransactionState {
+            transactional_id: id.into(),
+            producer_id,
+            transaction_state: "CompleteCommit".into(),
+        };
+        ListTransactionsResponse {
+            transaction_states: self.transactional_ids.iter().map(state).collect(),
             ..Default::default()
         }
     }

@@ -10,6 +10,7 @@ mod direct_writes;
 mod durability;
 mod failover;
 mod last_values;
+mod move_application;
 mod move_registry;
 mod names;
 mod plan;
@@ -37,6 +38,7 @@ Examples:
   strom mirror create old --standby                keeps a copy whose groups begin only after a failover
   strom mirror describe old
   strom mirror check old                           compares both clusters
+  strom mirror move old --group billing            moves an application here; --back takes it back
   strom mirror promote old --topics orders,clicks  makes copies ordinary topics, which no longer need the source
   strom mirror revert old --topics orders          makes promoted topics follow the source again
   strom mirror move-registry old                   takes over the topic of the source's schema registry
@@ -64,6 +66,7 @@ enum MirrorVerb {
     #[command(visible_alias = "list", alias = "ls")]
     Describe(describe::DescribeArgs),
     Check(check::CheckArgs),
+    Move(move_application::MoveArgs),
     Promote(promote::PromoteArgs),
     Revert(revert::RevertArgs),
     MoveRegistry(move_registry::MoveRegistryArgs),
@@ -92,6 +95,9 @@ pub(crate) async fn run(args: MirrorArgs, output: &mut Output) -> Result<(), Err
         MirrorVerb::Alter(args) => alter::run(args, &client, output).await,
         MirrorVerb::Describe(args) => describe::run(args, &client, output).await,
         MirrorVerb::Check(check) => check::run(check, &args.connect, output).await,
+        MirrorVerb::Move(application) => {
+            Box::pin(move_application::run(application, &args.connect, output)).await
+        }
         MirrorVerb::Promote(promote) => promote::run(promote, &args.connect, output).await,
         MirrorVerb::Revert(args) => revert::run(args, &client, output).await,
         MirrorVerb::MoveRegistry(registry) => {

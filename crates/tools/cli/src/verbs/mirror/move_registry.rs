@@ -96,7 +96,7 @@ impl RegistryCopy<'_> {
         let MoveRegistryArgs {
             dry_run, wait, yes, ..
         } = *self.args;
-        SwitchArgs::of_topic(&self.args.mirror, self.name(), dry_run, wait, yes)
+        SwitchArgs::of_topics(&self.args.mirror, &[self.name().to_owned()], dry_run, wait, yes)
     }
 
     async fn move_here(&self, connect: &ConnectionArgs, output: &mut Output) -> Result<(), Error> {

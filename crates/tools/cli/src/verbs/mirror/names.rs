@@ -68,9 +68,9 @@ pub(super) struct TopicChoice {
 }
 
 impl TopicChoice {
-    pub(super) fn only(topic: &str) -> Self {
+    pub(super) fn only(topics: &[String]) -> Self {
         TopicChoice {
-            topics: vec![topic.replace('.', r"\.")],
+            topics: topics.iter().map(|topic| topic.replace('.', r"\.")).collect(),
             all: false,
         }
     }
@@ -94,7 +94,7 @@ pub(super) struct NameFilter {
 }
 
 impl NameFilter {
-    fn new(included: &[String], excluded: &[String]) -> Result<Self, Error> {
+    pub(super) fn new(included: &[String], excluded: &[String]) -> Result<Self, Error> {
         Ok(NameFilter {
             patterns: included.to_vec(),
             filter: strom_java_regex::NameFilter::new(included, excluded).map_err(Error::Usage)?,

@@ -45,10 +45,16 @@ pub(super) struct SwitchArgs {
 }
 
 impl SwitchArgs {
-    pub(super) fn of_topic(mirror: &str, topic: &str, dry_run: bool, wait: TimeSpan, yes: bool) -> Self {
+    pub(super) fn of_topics(
+        mirror: &str,
+        topics: &[String],
+        dry_run: bool,
+        wait: TimeSpan,
+        yes: bool,
+    ) -> Self {
         SwitchArgs {
             mirror: mirror.to_owned(),
-            topics: TopicChoice::only(topic),
+            topics: TopicChoice::only(topics),
             dry_run,
             wait,
             yes,
