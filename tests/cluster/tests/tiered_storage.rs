@@ -142,7 +142,8 @@ async fn uploaded_log(raw: &mut RawClient, store: &Path, topic: &str, timestamp:
 async fn a_local_segment_stays_until_its_object_has_the_same_records() {
     let store = TempDir::new().unwrap();
     let mut cluster = started(&store).await;
-    cluster.allow_log("segment");
+    cluster.allow_log("cannot verify a segment");
+    cluster.allow_log("the object store has lost objects");
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     let timestamp = now_ms();
     let (_, foreign) = uploaded_log(&mut raw, store.path(), "orders", timestamp).await;

@@ -70,13 +70,12 @@ impl SegmentBatches {
         Err(self.damaged(&format!("the batch at position {position} is incomplete")))
     }
 
-    /// `local` is one of the segment's batches from a replica's disk. Another log's object can match the manifest, but not that.
-    pub async fn verify(mut self, local: Option<BatchHeader>) -> Result<(), Error> {
+    /// `local` has some of the segment's batches from a replica's disk. Another log's object can match the manifest, but not these.
+    pub async fn verify(mut self, local: &[BatchHeader]) -> Result<(), Error> {
         self.footer().await?;
         while let Some(batches) = self.next_batches().await? {
-            if let Some(local) = local
-                && batches.iter().any(|batch| contradicts(&batch.header, &local))
-            {
+            let is_foreign = |batch: &Batch| local.iter().any(|local| contradicts(&batch.header, local));
+            if batches.iter().any(is_foreign) {
                 return Err(self.damaged(&"its records are not those of the local log"));
             }
         }
@@ -94,6 +93,9 @@ impl SegmentBatches {
     }
 }
 
+/// Either replica may have given up damaged records. They leave an empty batch or a transaction marker, which is not compared.
 fn contradicts(remote: &BatchHeader, local: &BatchHeader) -> bool {
-    (remote.base_offset..remote.next_offset()).contains(&local.base_offset) && remote.crc != local.crc
+    let is_whole = |batch: &BatchHeader| batch.record_count > batch.last_offset_delta && !batch.is_control();
+    let overlaps = (remote.base_offset..remote.next_offset()).contains(&local.base_offset);
+    overlaps && is_whole(remote) && is_whole(local) && remote.crc != local.crc
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use strom_broker_core::remote_log::SegmentBatches;
 use strom_broker_core::remote_log::manifests::is_unreadable;
-use strom_log::RecordHold;
-use strom_records::BatchHeader;
+use strom_log::{ReadError, RecordHold};
+use strom_records::{Batch, BatchHeader, BatchIter};
 use strom_remote_log::{ConfirmedCopies, Event, RemoteSegment};
 use strom_tasks::join;
 use strom_types::Offset;
@@ -87,7 +87,7 @@ impl RequestSender {
         let storage = &self.logs.inner.storage;
         let _permit = storage.segment_reads.acquire().await;
         let batches = SegmentBatches::new(storage.requests(), &self.folder(), segment);
-        let Err(error) = batches.verify(self.local_batch(segment).await?).await else {
+        let Err(error) = batches.verify(&self.local_batches(segment).await?).await else {
             return Some(());
         };
         let (topic, partition) = (self.partition.topic(), self.partition.key().partition);
@@ -99,18 +99,24 @@ impl RequestSender {
         None
     }
 
-    /// The segment's first batch that this replica has, too. Each replica compacts by itself, so compacted batches do not count.
-    /// The outer `None` means that it cannot be read.
-    async fn local_batch(&self, segment: RemoteSegment) -> Option<Option<BatchHeader>> {
+    /// The segment's first and last batch in the local log, as far as they can be compared. `None` if the log cannot be read.
+    async fn local_batches(&self, segment: RemoteSegment) -> Option<Vec<BatchHeader>> {
         let remote = self.partition.remote();
         let compacted_end = remote.change(self.leader_epoch, |led| led.log.compacted_end())?;
         let held = RecordHold::new(self.partition.log());
-        let from = segment.id.base_offset.max(held.start()).max(compacted_end);
-        if from >= segment.end_offset {
-            return Some(None);
-        }
-        let read = join(spawn_blocking(move || held.read(from, 1, segment.end_offset))).await;
-        Some(BatchHeader::parse(&read.ok()?.records).ok())
+        let read = move || {
+            let mut batches = Vec::new();
+            for offset in [segment.id.base_offset, segment.end_offset - 1] {
+                match held.read(offset, 1, segment.end_offset) {
+                    Ok(chunk) => batches.extend(BatchIter::new(chunk.records).flatten().take(1)),
+                    Err(ReadError::OffsetOutOfRange { .. }) => {}
+                    Err(ReadError::Log(_)) => return None,
+                }
+            }
+            batches.retain(|batch| is_original(batch, held.start(), compacted_end));
+            Some(batches.iter().map(|batch| batch.header).collect())
+        };
+        join(spawn_blocking(read)).await
     }
 
     fn record_checked(&self, start: Offset) -> Option<()> {
@@ -122,5 +128,31 @@ impl RequestSender {
         self.partition.remote().change(self.leader_epoch, |led| {
             led.copies.verified_end = led.copies.verified_end.max(end);
         })
+    }
+}
+
+/// Whether a local batch is as it was appended. Each replica compacts by itself, and a purge rewrites the batch at the log start.
+fn is_original(batch: &Batch, log_start: Offset, compacted_end: Offset) -> bool {
+    let base = batch.header.base_offset;
+    (log_start == 0 || base > log_start) && base >= compacted_end && batch.verify_crc().is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_records::{BatchBuilder, NewRecord};
+
+    use super::*;
+
+    #[test]
+    fn a_damaged_or_rewritten_local_batch_is_no_witness() {
+        let mut builder = BatchBuilder::new().base_offset(10);
+        builder.push(&NewRecord::default()).unwrap();
+        let mut batch = Batch::whole(builder.build().unwrap()).unwrap();
+        assert!(is_original(&batch, 9, 10));
+        assert!(!is_original(&batch, 10, 0) && !is_original(&batch, 0, 11));
+        let mut damaged = batch.bytes.to_vec();
+        *damaged.last_mut().unwrap() ^= 1;
+        batch.bytes = damaged.into();
+        assert!(!is_original(&batch, 9, 10));
     }
 }
