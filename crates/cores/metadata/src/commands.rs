@@ -364,7 +364,7 @@ fn dispatch(
         }
         Command::ForgetRemovedTopics(request) => forget_removed_topics(builder, &request),
         Command::RecordManifests(request) => record_manifests::record_manifests(builder, request),
-        Command::AlterMirror(request) => mirrors::alter(builder, context, &request),
+        Command::AlterMirror(request) => mirrors::alter(builder, context.wall, &request),
         Command::FollowMirror(request) => mirrors::follow(builder, context, &request),
         Command::ReportMirrorPartitions(request) => mirrors::report(builder, &request),
         Command::CreateAcls(request) => acls::create(builder, &request),

@@ -12,9 +12,9 @@ use strom_java_regex::NameFilter;
 use strom_proto::v1;
 use strom_proto::v1::alter_mirror_request::Action;
 use strom_proto::v1::metadata_record::Record;
-use strom_types::{ErrorCode, TopicIdPartition};
+use strom_types::{ErrorCode, TopicIdPartition, WallMs};
 
-use super::{CommandError, Context, Reply, broken, refuse, require_level, schema_registry};
+use super::{CommandError, Reply, broken, refuse, require_level, schema_registry};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{JAVA_PATTERNS_LEVEL, MIRROR_CHECKS_LEVEL, MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
 use crate::image::{Image, MirrorImage, MirrorPartitionState, MirrorTopicImage};
@@ -33,17 +33,17 @@ const NAMED_MAX: usize = 5;
 
 pub(super) fn alter(
     builder: &mut MetadataBatchBuilder,
-    context: &Context<'_>,
+    now: WallMs,
     request: &v1::AlterMirrorRequest,
 ) -> Result<Reply, CommandError> {
     let base = builder.image.clone();
     match request.action() {
-        Action::Create | Action::CreateStandby => create(builder, context, request)?,
+        Action::Create | Action::CreateStandby => create(builder, now, request)?,
         Action::SetStandby => set_standby(builder, &request.mirror, true)?,
         Action::ClearStandby => set_standby(builder, &request.mirror, false)?,
         Action::Delete => delete(builder, &request.mirror)?,
         Action::Promote | Action::FailOver | Action::Revert | Action::Cancel => {
-            change_topics(builder, context, request)?;
+            change_topics(builder, now, request)?;
         }
         Action::PromoteWhenQuiet => {
             require_level(
@@ -51,7 +51,7 @@ pub(super) fn alter(
                 "Promotions that wait for a quiet source need",
                 MIRROR_CHECKS_LEVEL,
             )?;
-            change_topics(builder, context, request)?;
+            change_topics(builder, now, request)?;
         }
         Action::CheckSource => {
             require_level(&base, "Checks of a mirror's source need", MIRROR_CHECKS_LEVEL)?;
@@ -94,13 +94,13 @@ fn store_topic(builder: &mut MetadataBatchBuilder, topic: &MirrorTopicImage) -> 
 /// Records that these partitions begin to follow the source now.
 fn begin_copies(
     image: &Image,
-    context: &Context<'_>,
+    now: WallMs,
     topic: &mut MirrorTopicImage,
     partitions: impl IntoIterator<Item = i32>,
 ) {
     if image.feature_level() >= MIRROR_CHECKS_LEVEL {
         for partition in partitions {
-            topic.raise_complete_at(partition, context.wall);
+            topic.raise_complete_at(partition, now);
         }
     }
 }
@@ -174,7 +174,7 @@ fn check_name(name: &str) -> Result<(), CommandError> {
 
 fn create(
     builder: &mut MetadataBatchBuilder,
-    context: &Context<'_>,
+    now: WallMs,
     request: &v1::AlterMirrorRequest,
 ) -> Result<(), CommandError> {
     require_level(&builder.image, "Mirrors need", MIRRORS_LEVEL)?;
@@ -202,7 +202,7 @@ fn create(
     }
     let mut record = v1::MirrorRecord {
         name: request.mirror.clone(),
-        created_ms: context.wall.0,
+        created_ms: now.0,
         is_standby: request.action() == Action::CreateStandby,
         source_cluster_id: String::new(),
         copies_validation: settings.copies_validation && builder.image.feature_level() >= MIRROR_CHECKS_LEVEL,
@@ -274,7 +274,7 @@ fn delete(builder: &mut MetadataBatchBuilder, mirror: &str) -> Result<(), Comman
 /// Changes the states of the chosen topics' partitions, or none if one cannot be changed.
 fn change_topics(
     builder: &mut MetadataBatchBuilder,
-    context: &Context<'_>,
+    now: WallMs,
     request: &v1::AlterMirrorRequest,
 ) -> Result<(), CommandError> {
     find(&builder.image, &request.mirror)?;
@@ -293,9 +293,6 @@ fn change_topics(
         ));
     }
     for (mirrored, topic) in chosen {
-        if matches!(request.action(), Action::Promote | Action::PromoteWhenQuiet) {
-            schema_registry::check_promotion(&image, topic)?;
-        }
         if request.action() == Action::Revert {
             check_is_copied_back(&image, mirrored)?;
             if mirrored.partition(0).is_promoted() {
@@ -310,7 +307,7 @@ fn change_topics(
             if let Some(next) = next {
                 if request.action() == Action::Revert && next.promoted_offset().is_some() {
                     // The source has nothing that the partition lacks, or the revert fails.
-                    begin_copies(&image, context, &mut changed, [partition]);
+                    begin_copies(&image, now, &mut changed, [partition]);
                 }
                 changed.set_partition(partition, next);
             }

@@ -8,7 +8,7 @@ use strom_types::ErrorCode;
 
 use super::{CommandError, Reply, broken, refuse, require_level};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::image::{Image, MirrorPartitionState, SCHEMA_IDS_LEVEL, TopicImage, is_true};
+use crate::image::{Image, SCHEMA_IDS_LEVEL, TopicImage, is_true};
 use crate::topic_settings::{BACKUP_DISABLE, CLEANUP_POLICY, MIN_ISR, UNCLEAN_ELECTION, is_only_compacted};
 
 /// Checks the own configs of a topic that has [`SCHEMA_REGISTRY`], and disables unclean leader election in them. No
@@ -80,27 +80,6 @@ pub(super) fn check_deletion(image: &Image, topic: &TopicImage) -> Result<(), Co
         Some(mirrored) if mirrored.partition(0).promoted_offset().is_none() => Ok(()),
         _ => check_not_owned(image, topic, "be deleted"),
     }
-}
-
-/// A copy has the mark as long as its source has it. The source's registry would then continue to accept schemas, and its
-/// topic would refuse those that are copied back.
-pub(super) fn check_promotion(image: &Image, topic: &TopicImage) -> Result<(), CommandError> {
-    let mirrors = image.mirrors();
-    let is_copy = mirrors
-        .topic(topic.id)
-        .is_some_and(|mirrored| *mirrored.partition(0) == MirrorPartitionState::Copying);
-    if !is_copy || !mirrors.forwards_writes(topic.id) || !image.is_schema_registry(topic.id) {
-        return Ok(());
-    }
-    let name = &topic.name;
-    Err(refuse(
-        ErrorCode::PolicyViolation,
-        format!(
-            "The topic {name} cannot be promoted, because the source's schema registry still writes to it. Run this in the \
-             source cluster: strom topic alter {name} --delete-config {SCHEMA_REGISTRY}. Then take the topic over with \
-             strom mirror move-registry."
-        ),
-    ))
 }
 
 /// A later leader may lack these ids, and a gateway may already have given them to other schemas. So they count only

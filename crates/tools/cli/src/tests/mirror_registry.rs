@@ -59,6 +59,16 @@ async fn a_move_continues_where_it_was_interrupted() {
 }
 
 #[tokio::test]
+async fn the_topic_of_a_running_registry_is_not_promoted_by_its_name() {
+    let (mut source, here) = clusters();
+    source.configs.push(MARK);
+    let command = "promote old --topics _schemas --yes";
+    let (ran, changes) = here.changed_by(command, source).await;
+    assert_eq!((ran.code, changes.len()), (ExitCode::Failed, 0), "{}", ran.err);
+    assert!(ran.err.contains("still accepts changes"), "{}", ran.err);
+}
+
+#[tokio::test]
 async fn a_move_that_could_lose_schemas_is_refused() {
     type Fault = fn(&mut MirrorCluster, &mut MirrorCluster);
     let faults: [(&str, Fault); 7] = [

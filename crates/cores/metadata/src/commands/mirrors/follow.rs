@@ -29,7 +29,7 @@ pub(in crate::commands) fn follow(
 ) -> Result<Reply, CommandError> {
     check_broker_epoch(&builder.image, request.broker_id, request.broker_epoch)?;
     bind_to_source(builder, &request.mirror, &request.source_cluster_id)?;
-    names::record_absent(builder, context, &request.mirror, &request.absent_topics)?;
+    names::record_absent(builder, context.wall, &request.mirror, &request.absent_topics)?;
     let mut seen = BTreeSet::new();
     let mut errors = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
@@ -173,7 +173,7 @@ fn create(
     let id =
         topic_id(&source.topic_id).map_err(|error| refuse(ErrorCode::InvalidRequest, error.to_string()))?;
     let mut mirrored = MirrorTopicImage::new(mirror, id, &source.name, source_id);
-    begin_copies(&builder.image, context, &mut mirrored, 0..source.partitions);
+    begin_copies(&builder.image, context.wall, &mut mirrored, 0..source.partitions);
     store_topic(builder, &mirrored)?;
     give_to_registry(builder, context, source)
 }
@@ -236,7 +236,7 @@ fn grow(
                     .map_err(|error| broken(&error))?;
             }
             let mut grown = mirrored.clone();
-            begin_copies(&builder.image, context, &mut grown, count..source.partitions);
+            begin_copies(&builder.image, context.wall, &mut grown, count..source.partitions);
             store_topic(builder, &grown).map(Ok)
         }
         Err(error) => Ok(Err(error)),

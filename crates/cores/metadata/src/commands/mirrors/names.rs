@@ -9,7 +9,7 @@ use strom_types::{ErrorCode, WallMs};
 
 use super::{find, store};
 use crate::batch_builder::MetadataBatchBuilder;
-use crate::commands::{CommandError, Context, refuse};
+use crate::commands::{CommandError, refuse};
 use crate::features::MIRROR_CHECKS_LEVEL;
 use crate::image::{Image, MirrorImage, MirrorPartitionState};
 
@@ -100,18 +100,18 @@ impl ReservedNames {
 /// Stores the source's answer that it lacks these topics.
 pub(super) fn record_absent(
     builder: &mut MetadataBatchBuilder,
-    context: &Context<'_>,
+    now: WallMs,
     mirror: &str,
     topics: &[String],
 ) -> Result<(), CommandError> {
     if topics.is_empty() || builder.image.feature_level() < MIRROR_CHECKS_LEVEL {
         return Ok(());
     }
-    let mut record = with_current_checks(&builder.image, find(&builder.image, mirror)?, context.wall);
+    let mut record = with_current_checks(&builder.image, find(&builder.image, mirror)?, now);
     for topic in topics {
         if let Some(check) = record.name_checks.get_mut(topic) {
             *check = v1::NameCheck {
-                time_ms: context.wall.0,
+                time_ms: now.0,
                 is_absent: true,
             };
         }

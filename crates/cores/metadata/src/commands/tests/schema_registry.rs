@@ -260,7 +260,7 @@ fn a_copy_of_the_topic_can_be_deleted_only_before_its_promotion() {
     assert_eq!(delete(&mut world, None), None);
 
     assert_eq!(follow(&mut world, 2), ErrorCode::None);
-    assert_eq!(mirrors::alter(&mut world, Action::FailOver, &[]), ErrorCode::None);
+    assert_eq!(mirrors::alter(&mut world, Action::Promote, &[]), ErrorCode::None);
     assert_eq!(
         mirrors::report(&mut world, 2, 0, State::Promoted),
         ErrorCode::None
@@ -269,17 +269,6 @@ fn a_copy_of_the_topic_can_be_deleted_only_before_its_promotion() {
         code(delete(&mut world, None).as_ref()),
         ErrorCode::PolicyViolation
     );
-}
-
-#[test]
-fn a_topic_that_is_copied_back_is_promoted_only_after_its_source_has_released_it() {
-    let mut world = with_mirror(SCHEMA_REGISTRY_LEVEL);
-    for (mark, outcome) in [("true", ErrorCode::PolicyViolation), ("", ErrorCode::None)] {
-        let configs = [(SCHEMA_REGISTRY, mark), COMPACT];
-        let followed = mirrors::follow(&mut world, NAME, [1, 91], 1, &configs);
-        assert_eq!(followed, ErrorCode::None);
-        assert_eq!(mirrors::alter(&mut world, Action::Promote, &[]), outcome);
-    }
 }
 
 #[test]

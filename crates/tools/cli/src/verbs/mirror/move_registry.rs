@@ -5,13 +5,12 @@ use strom_config::SCHEMA_REGISTRY;
 use strom_kafka_codec::messages::describe_mirrors_response::MirrorTopic;
 use strom_operations::mirror_status::state_of;
 use strom_operations::partition_names::named;
-use strom_security::acl::ResourceType;
 use strom_types::{Offset, quantity};
 
 use super::durability::lower_values;
 use super::last_values::CompactedPartition;
-use super::registry::{is_marked, load_registry, registry_topic, running_registries};
-use super::source::{SourceArgs, SourceCluster};
+use super::registry::{check_stopped, is_marked, load_registry, registry_topic};
+use super::source::SourceArgs;
 use super::switch::{Switch, SwitchArgs, describe};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
@@ -111,7 +110,7 @@ impl RegistryCopy<'_> {
         let mut switch = switch.without_complete_topics();
         if !args.force {
             let source = args.source.cluster(&args.mirror, connect)?;
-            self.check_stopped(&source).await?;
+            check_stopped(&source, name).await?;
             Box::pin(self.check_copy(&source.client)).await?;
             self.check_schemas(&source.client, output).await?;
             switch = switch.when_quiet().await?;
@@ -145,34 +144,6 @@ impl RegistryCopy<'_> {
         let changes = configs.map(|(key, value)| (ConfigChange::Set, key.to_owned(), Some(value.to_owned())));
         let topic = Resource::topic(self.name());
         self.here.alter_configs(&topic, &changes, validate_only).await
-    }
-
-    /// A registry rarely writes, so a minute without records does not show that it has stopped.
-    async fn check_stopped(&self, source: &SourceCluster) -> Result<(), Error> {
-        let name = self.name();
-        if is_marked(&source.client, name).await? {
-            return Err(Error::failed(
-                "the registry of the source cluster still accepts changes",
-                format!("run this there: strom topic alter {name} --delete-config {SCHEMA_REGISTRY}"),
-            ));
-        }
-        let running = running_registries(&source.client).await?;
-        if !running.is_empty() {
-            return Err(Error::failed(
-                format!(
-                    "the old registry still has members in the group {}",
-                    named(&running)
-                ),
-                "stop all its instances",
-            ));
-        }
-        match source.hides(ResourceType::Group).await? {
-            true => Err(Error::failed(
-                "it is not known whether the old registry has stopped, because the user cannot see all groups",
-                "let the user describe all groups of the source cluster",
-            )),
-            false => Ok(()),
-        }
     }
 
     /// Checks that the copy has the records of the source, and keeps them as safely.

@@ -3,6 +3,7 @@
 use clap::Args;
 
 use super::direct_writes::known_producers;
+use super::registry::{check_stopped, registry_topic};
 use super::source::SourceArgs;
 use super::switch::{Switch, SwitchArgs};
 use crate::args::ConnectionArgs;
@@ -47,7 +48,13 @@ pub(super) async fn run(
     let mut switch = switch.without_registry(output).await?;
     if !args.force && !switch.topics().is_empty() {
         let warning = match args.source.cluster(mirror, connect) {
-            Ok(source) => known_producers(&source, switch.topics(), switch.forwards_writes).await,
+            Ok(source) => {
+                let registry = registry_topic(&client).await?;
+                if switch.topics().iter().any(|one| *one.topic == *registry) {
+                    Box::pin(check_stopped(&source, &registry)).await?;
+                }
+                known_producers(&source, switch.topics(), switch.forwards_writes).await
+            }
             Err(error) => Some(format!(
                 "cannot list the producers of the source cluster: {error}"
             )),

@@ -1,9 +1,13 @@
 //! The topic of a schema registry in either cluster.
 
 use strom_config::{SCHEMA_REGISTRY, SCHEMAS_TOPIC};
+use strom_operations::partition_names::named;
 use strom_schema_registry::Registry;
+use strom_security::acl::ResourceType;
 
 use super::committed_records::{committed_range, read_committed};
+use super::source::SourceCluster;
+use crate::exit::Error;
 use crate::kafka::admin::configs::Resource;
 use crate::kafka::admin::groups::list_groups;
 use crate::kafka::admin::schema_registry::registry_health;
@@ -34,6 +38,33 @@ pub(super) async fn running_registries(client: &Client) -> Result<Vec<String>, K
     let mut groups = list_groups(client).await?;
     groups.retain(|group| group.group_type() == REGISTRY_PROTOCOL && group.has_members() != Some(false));
     Ok(groups.into_iter().map(|group| group.group).collect())
+}
+
+/// A registry rarely writes, so a minute without records does not show that it has stopped.
+pub(super) async fn check_stopped(source: &SourceCluster, name: &str) -> Result<(), Error> {
+    if is_marked(&source.client, name).await? {
+        return Err(Error::failed(
+            "the registry of the source cluster still accepts changes",
+            format!("run this there: strom topic alter {name} --delete-config {SCHEMA_REGISTRY}"),
+        ));
+    }
+    let running = running_registries(&source.client).await?;
+    if !running.is_empty() {
+        return Err(Error::failed(
+            format!(
+                "the old registry still has members in the group {}",
+                named(&running)
+            ),
+            "stop all its instances",
+        ));
+    }
+    match source.hides(ResourceType::Group).await? {
+        true => Err(Error::failed(
+            "it is not known whether the old registry has stopped, because the user cannot see all groups",
+            "let the user describe all groups of the source cluster",
+        )),
+        false => Ok(()),
+    }
 }
 
 /// What Strom's registry serves from the records of this topic.
