@@ -67,7 +67,7 @@ impl Coordinator {
 
     /// Handles one event. The effects must be carried out in their order.
     pub fn step(&mut self, now: Mono, wall: WallMs, event: Event, effects: &mut Vec<Effect>) {
-        self.record_heartbeat(now, &event);
+        self.groups.record_heartbeat(now, &event);
         let step = &mut Step { now, wall, effects };
         self.handle(step, event);
         self.finish_modern_groups(step);

@@ -36,22 +36,12 @@ impl Coordinator {
 
     /// Whether the member has joined the group, or is joining it.
     pub fn has_session(&self, group_id: &str, member_id: &str) -> bool {
-        let session = Timer::Session(Arc::from(group_id), Arc::from(member_id));
-        self.groups.timers.is_scheduled(&session)
+        self.groups.has_session(group_id, member_id)
     }
 
     /// When a member last sent a heartbeat, or a request to join. Loading a group does not count.
     pub fn last_heartbeat(&self, group_id: &str) -> Option<Mono> {
         self.groups.get(group_id)?.last_heartbeat
-    }
-
-    pub(crate) fn record_heartbeat(&mut self, now: Mono, event: &Event) {
-        if let Some((group_id, member_id)) = event.member()
-            && self.has_session(group_id, member_id)
-            && let Some(group) = self.groups.get_mut(group_id)
-        {
-            group.last_heartbeat = Some(now);
-        }
     }
 
     pub(crate) fn on_hand_back(&mut self, step: &mut Step<'_>, group_id: &str) {
@@ -70,6 +60,20 @@ impl Coordinator {
 }
 
 impl Groups {
+    fn has_session(&self, group_id: &str, member_id: &str) -> bool {
+        let session = Timer::Session(Arc::from(group_id), Arc::from(member_id));
+        self.timers.is_scheduled(&session)
+    }
+
+    pub(super) fn record_heartbeat(&mut self, now: Mono, event: &Event) {
+        if let Some((group_id, member_id)) = event.member()
+            && self.has_session(group_id, member_id)
+            && let Some(group) = self.get_mut(group_id)
+        {
+            group.last_heartbeat = Some(now);
+        }
+    }
+
     pub(super) fn remove_members(&mut self, step: &mut Step<'_>, group_id: &str) {
         let Some(group) = self.get(group_id).filter(|_| self.has_topics) else {
             return;

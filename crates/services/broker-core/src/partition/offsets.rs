@@ -1,10 +1,11 @@
 //! Requests about offsets: ListOffsets and OffsetsForLeaderEpoch.
 
+use strom_log::Log;
 use strom_mirror::MirrorRole;
 use strom_replication::EpochEnd;
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 
-use super::{Partition, UnifiedLog};
+use super::{Inner, Partition, UnifiedLog};
 
 /// Kafka's special timestamps (`ListOffsetsRequest`).
 const LATEST: i64 = -1;
@@ -175,13 +176,16 @@ impl Partition {
     /// The offset up to which the log may be compacted: everything before it is committed, and its transactions have
     /// ended. `None` while the log is out of service or has not been read since the start.
     pub fn compactable_end(&self) -> Option<Offset> {
-        let inner = self.inner.lock();
-        let kept_from = inner.mirror.kept_from(&self.log.local());
-        let high_watermark = inner.replica.deletable_end();
-        drop(inner);
+        let end = self.inner.lock().released_end(&self.log.local());
         let is_loaded = self.log.local().is_loaded();
-        let stable = is_loaded.then(|| self.log.last_stable_offset(high_watermark).ok())??;
-        let held_from = self.compaction_holds.end().unwrap_or(stable);
-        Some(stable.min(held_from).min(kept_from))
+        let stable = is_loaded.then(|| self.log.last_stable_offset(end).ok())??;
+        Some(stable.min(self.compaction_holds.end().unwrap_or(stable)))
+    }
+}
+
+impl Inner {
+    /// The end of the records that neither replication nor a reverse copy needs unchanged.
+    fn released_end(&self, log: &Log) -> Offset {
+        self.replica.deletable_end().min(self.mirror.kept_from(log))
     }
 }
