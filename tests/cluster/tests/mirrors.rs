@@ -1,6 +1,7 @@
 //! End-to-end test of mirrors: one cluster copies the topics and groups of another one, and takes over.
 
 mod groups;
+mod late_records;
 mod names;
 mod restores;
 mod switches;

@@ -4,6 +4,7 @@
 mod copy;
 mod groups;
 mod identity;
+mod late_records;
 mod partition;
 mod reverse_pipeline;
 mod rules;
@@ -23,6 +24,7 @@ pub use groups::{
     ShareStart, SourceCommit, SourceEnds, SourceSilence, TopicRole,
 };
 pub use identity::BatchIdentity;
+pub use late_records::{AnnouncedBatch, LateCheckpoint, LateObstacle, LatePolicy, LocalWrites, SourceWriter};
 pub use partition::{MirroredPartition, PartitionGoal};
 pub use reverse_pipeline::{ReversePipeline, ReverseStep, SourceHistory};
 pub use rules::Rules as MirrorRules;

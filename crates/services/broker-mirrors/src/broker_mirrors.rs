@@ -120,7 +120,10 @@ impl BrokerMirrors {
         let source = SourceCluster::new(&self.folder(), &Arc::from(mirror), images(self.broker.metadata()));
         let problem = reach(mirror, &source).await.err();
         let cluster_id = source.identity.cluster_id();
+        let client = source.client().ok();
+        let credentials = client.as_ref().and_then(|client| client.security().credentials());
         v1::CheckSourceReply {
+            source_user: credentials.map(|(user, _)| user.to_owned()).unwrap_or_default(),
             problem: problem.unwrap_or_default(),
             source_cluster_id: cluster_id.as_deref().unwrap_or_default().to_owned(),
         }

@@ -22,6 +22,11 @@ pub(super) fn versions() -> ApiVersionsResponse {
 
 /// Returns the messages and the changes. The source has the ACLs and quotas of `security`, and broker 2 lacks its file.
 async fn create(options: &str) -> (String, Vec<String>) {
+    create_as(None, options, ExitCode::Ok).await
+}
+
+/// With a `user`, all brokers reach the source as that user.
+async fn create_as(user: Option<&'static str>, options: &str, code: ExitCode) -> (String, Vec<String>) {
     let source = FakeBroker::start(security::answer).await;
     let changes = Arc::new(Mutex::new(Vec::new()));
     let log = Arc::clone(&changes);
@@ -34,7 +39,9 @@ async fn create(options: &str) -> (String, Vec<String>) {
             ApiKey::AlterMirror => {
                 let request: AlterMirrorRequest = call.read();
                 let mut response = AlterMirrorResponse::default();
-                if request.action == CHECK_SOURCE {
+                if request.action == CHECK_SOURCE && user.is_some() {
+                    response.source_user = user.map(Into::into);
+                } else if request.action == CHECK_SOURCE {
                     response.error_code = INVALID_CONFIG;
                     response.error_message = Some("Broker 2 cannot use the source cluster".into());
                 } else if !request.validate_only {
@@ -62,7 +69,7 @@ async fn create(options: &str) -> (String, Vec<String>) {
         file.path().display()
     );
     let ran = strom(&here.address, &line, "").await;
-    assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
+    assert_eq!(ran.code, code, "{}", ran.err);
     let changes = changes.lock().unwrap().clone();
     (ran.err, changes)
 }
@@ -83,4 +90,23 @@ async fn an_unknown_user_does_not_get_its_rights_here() {
     let (messages, changes) = create("--yes").await;
     assert_eq!(changes, ["validation true"]);
     assert!(messages.contains("--mirror-user"), "{messages}");
+}
+
+#[tokio::test]
+async fn the_brokers_name_the_user_whose_rights_are_left_out() {
+    let (_, changes) = create_as(Some("alice"), "--yes", ExitCode::Ok).await;
+    assert_eq!(changes, ["validation true", "connection_creation_rate", "User:*"]);
+}
+
+#[tokio::test]
+async fn writes_are_forwarded_under_a_quota_only_by_force() {
+    for user in [Some("alice"), None] {
+        let (messages, changes) = create_as(user, "--forward-writes --yes", ExitCode::Failed).await;
+        assert!(
+            changes.is_empty() && messages.contains("producer_byte_rate"),
+            "{messages}"
+        );
+    }
+    create_as(Some("alice"), "--forward-writes --force", ExitCode::Ok).await;
+    create_as(Some("bob"), "--forward-writes", ExitCode::Ok).await;
 }

@@ -69,6 +69,23 @@ async fn the_topic_of_a_running_registry_is_not_promoted_by_its_name() {
 }
 
 #[tokio::test]
+async fn the_topic_of_a_registry_is_promoted_without_its_source_only_by_force() {
+    let (_, mut here) = clusters();
+    let here = FakeBroker::start(move |call| here.serve(call)).await;
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("missing");
+    let line = format!(
+        "mirror promote old --topics _schemas --yes --source-config {}",
+        file.display()
+    );
+    let ran = strom(&here.address, &line, "").await;
+    assert_eq!(ran.code, ExitCode::Failed, "{}", ran.err);
+    assert!(ran.err.contains("whether the old registry"), "{}", ran.err);
+    let ran = strom(&here.address, &format!("{line} --force"), "").await;
+    assert!(ran.err.contains("promoted 1 topic"), "{}", ran.err);
+}
+
+#[tokio::test]
 async fn a_move_that_could_lose_schemas_is_refused() {
     type Fault = fn(&mut MirrorCluster, &mut MirrorCluster);
     let faults: [(&str, Fault); 7] = [

@@ -9,7 +9,7 @@ use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_redrive::{Obstacle, OriginalTopic, PendingWrite, Run, StoredRecord, TopicIds, check_stored};
 use strom_types::Offset;
 
-use super::record_reader::RecordReader;
+use crate::record_reader::RecordReader;
 
 /// Kafka's default of `max.message.bytes`, for users that may not describe the topic's configs.
 const MESSAGE_BYTES_DEFAULT: usize = 1_048_588;

@@ -214,8 +214,9 @@ async fn examine(
         views: &views,
         is_complete: views.len() == count,
     };
-    topics::check_states(&scope, obstacles);
-    let outcome = topics::check_ends(&scope, obstacles).await;
+    let appended = Box::pin(topics::appended_ends(&scope, obstacles)).await;
+    topics::check_states(&scope, &appended, obstacles);
+    let outcome = topics::check_ends(&scope, &appended, obstacles).await;
     obstacles.checked("end offsets", outcome);
     let outcome = producers::check(&scope, obstacles).await;
     obstacles.checked("producers", outcome);

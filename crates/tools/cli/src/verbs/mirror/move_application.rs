@@ -10,7 +10,6 @@ mod tests;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use strom_config::SCHEMAS_TOPIC;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 use strom_types::quantity;
 
@@ -18,7 +17,7 @@ use self::plan::{ApplicationPlan, MoveOptions, NameSet};
 use self::report::MoveReport;
 use self::step::{MoveStatus, MoveStep, next_step};
 use super::names::NameFilter;
-use super::registry::registry_topic;
+use super::registry::{is_registry_topic, registry_topic};
 use super::source::{SourceArgs, SourceCluster, is_internal};
 use super::switch::{Switch, SwitchArgs, describe};
 use crate::args::{ConnectionArgs, TimeSpan};
@@ -135,7 +134,7 @@ impl ApplicationMove<'_> {
     }
 
     fn is_registry_topic(&self, topic: &str) -> bool {
-        topic == self.registry_topic || topic == SCHEMAS_TOPIC
+        is_registry_topic(topic, &self.registry_topic)
     }
 
     async fn mirror(&self) -> Result<DescribedMirror, KafkaError> {

@@ -13,6 +13,7 @@ use strom_types::ErrorCode;
 
 use crate::args::{CLIENT_ID, ConnectionArgs};
 use crate::exit::Error;
+use crate::kafka::admin::mirrors::MIRROR_CHECKS_LEVEL;
 use crate::kafka::admin::transactions::ListedTransaction;
 use crate::kafka::{Client, Deadline, KafkaError, Options, Properties, Target, TopicPartition, TopicView};
 use crate::profiles::Profiles;
@@ -87,9 +88,14 @@ impl SourceCluster {
         }
     }
 
-    /// Whether the ACL is for this user. Only the source needs the permissions of a mirror's user.
-    pub(super) fn is_own(&self, acl: &AclBinding) -> bool {
-        self.user.as_deref().map(Principal::user).as_ref() == Some(&acl.principal)
+    /// The brokers' user, or else that of this machine. Use it only for reports.
+    pub(super) async fn mirror_user(&self, here: &Client, mirror: &str) -> Option<String> {
+        if matches!(here.has_finalized_level(MIRROR_CHECKS_LEVEL).await, Ok(true))
+            && let Ok(Some(user)) = here.check_mirror_source(mirror).await
+        {
+            return Some(user);
+        }
+        self.user.clone()
     }
 
     /// Whether a list of topics, groups or transactional ids may be incomplete. Kafka silently leaves out those that
@@ -112,7 +118,7 @@ impl SourceCluster {
         Ok(acls.iter().any(|acl| {
             (acl.resource_type, acl.permission) == (kind, Permission::Deny)
                 && matches!(acl.operation, Operation::Describe | Operation::All)
-                && (acl.principal == everyone || self.is_own(acl))
+                && (acl.principal == everyone || is_for(acl, self.user.as_deref()))
         }))
     }
 
@@ -177,6 +183,11 @@ impl SourceCluster {
         }
         Ok(known)
     }
+}
+
+/// Whether the ACL is for this user. Only the source needs the permissions of a mirror's user.
+pub(super) fn is_for(acl: &AclBinding, user: Option<&str>) -> bool {
+    user.map(Principal::user).as_ref() == Some(&acl.principal)
 }
 
 /// Whether a mirror leaves the topic out, whatever it selects.

@@ -26,11 +26,11 @@ pub(super) struct AccessArgs {
     #[arg(long)]
     no_quotas: bool,
     /// User as which the brokers log in to the source cluster. Its ACLs and quotas are not copied [default: the user in
-    /// the source's properties]
+    /// the brokers' files]
     #[arg(long, value_name = "NAME")]
-    mirror_user: Option<String>,
+    pub(super) mirror_user: Option<String>,
     #[command(flatten)]
-    source: SourceArgs,
+    pub(super) source: SourceArgs,
 }
 
 #[derive(Debug, Error)]
@@ -56,6 +56,7 @@ impl AccessArgs {
     pub(super) async fn copy(
         &self,
         mirror: &str,
+        mirror_user: Option<&str>,
         connect: &ConnectionArgs,
         dry_run: bool,
         output: &mut Output,
@@ -74,7 +75,7 @@ impl AccessArgs {
         let copy = AccessCopy {
             source: &source.client,
             here: &here,
-            mirror_user: self.mirror_user.as_deref().or(source.user.as_deref()),
+            mirror_user,
             dry_run,
         };
         let verb = if dry_run { "would copy" } else { "copied" };
