@@ -34,6 +34,7 @@ async fn create_as(user: Option<&'static str>, options: &str, code: ExitCode) ->
         let mut log = log.lock().unwrap();
         match call.key {
             ApiKey::ApiVersions => return call.reply(&versions()),
+            ApiKey::DescribeSchemaRegistry => return call.reply(&DescribeSchemaRegistryResponse::default()),
             ApiKey::DescribeAcls => return call.reply(&DescribeAclsResponse::default()),
             ApiKey::DescribeClientQuotas => return call.reply(&DescribeClientQuotasResponse::default()),
             ApiKey::AlterMirror => {

@@ -21,6 +21,7 @@ mod quotas;
 mod recopy;
 mod registry;
 mod revert;
+mod schema_ids;
 mod source;
 mod switch;
 mod topic_table;

@@ -8,6 +8,7 @@ use strom_operations::partition_names::named;
 use self::access::AccessArgs;
 use super::names::MirroredArgs;
 use super::quotas::throttles;
+use super::schema_ids;
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
 use crate::kafka::Client;
@@ -41,6 +42,9 @@ pub(crate) struct CreateArgs {
     /// Do not copy the topics' configs for schema validation, even if the schemas are copied
     #[arg(long)]
     no_validation: bool,
+    /// Do not check whether the source's schema ids mean other schemas in this cluster's registry
+    #[arg(long)]
+    no_schema_check: bool,
     #[command(flatten)]
     access: AccessArgs,
     /// Forward writes although a quota of the source cluster applies to the mirror. Above that quota, writes are refused,
@@ -78,6 +82,10 @@ pub(super) async fn run(
     }
     if args.forward_writes && !args.force {
         check_quotas(args, user.as_deref(), connect, output).await?;
+    }
+    if !args.no_schema_check {
+        let source = args.access.source.cluster(mirror, connect);
+        schema_ids::check(source, &client, args.yes || args.dry_run, output).await?;
     }
     client.alter_mirror(mirror, action, &names, args.dry_run).await?;
     output.note(&match args.dry_run {
