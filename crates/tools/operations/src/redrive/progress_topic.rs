@@ -1,18 +1,18 @@
 //! Stores checkpoints in a compacted topic beside the dead-letter topic.
 //!
 //! Committed offsets would expire after a week without a run. The next run would then send all letters again.
+//! For the same reason, the controller refuses to delete this topic while the dead-letter topic exists.
 
+use strom_config::FORMER_TOPIC_IDS;
 use strom_kafka_client::consume::offsets::stored_range;
 use strom_kafka_client::{Client, Deadline, TopicPartition};
 use strom_records::{BatchBuilder, Codec, Compression, NewRecord, Record};
 use strom_redrive::{Checkpoint, RedriveProgress, TopicIds};
-use strom_types::WallMs;
+use strom_types::{REDRIVE_TOPIC_SUFFIX, WallMs};
 
 use super::error::RedriveError;
 use crate::checkpoint_topic::{self, PREVIEW_WAIT, wait_until_stable};
 use crate::record_reader::RecordReader;
-
-const FORMER_IDS_HEADER: &str = "strom.former.topic.ids";
 
 /// The keys of checkpoints are `SLOT/ID/GROUP`, with the id of the dead-letter topic. A header has its former ids.
 pub(super) struct ProgressTopic {
@@ -25,7 +25,7 @@ pub(super) struct ProgressTopic {
 impl ProgressTopic {
     pub(super) fn new(dead_letter_topic: &str, ids: TopicIds, group: &str) -> Self {
         ProgressTopic {
-            key: TopicPartition::new(&format!("{dead_letter_topic}.strom-redrive"), 0),
+            key: TopicPartition::new(&format!("{dead_letter_topic}{REDRIVE_TOPIC_SUFFIX}"), 0),
             ids,
             group: group.to_owned(),
         }
@@ -86,7 +86,7 @@ impl ProgressTopic {
         let header = checkpoint
             .headers
             .iter()
-            .find(|header| header.key == FORMER_IDS_HEADER);
+            .find(|header| header.key == FORMER_TOPIC_IDS);
         let former = header.and_then(|header| header.value).unwrap_or_default();
         TopicIds::parse(id, &String::from_utf8_lossy(&former))
     }
@@ -104,7 +104,7 @@ impl ProgressTopic {
             timestamp,
             key: Some(key.as_bytes()),
             value: Some(value.as_slice()),
-            headers: &[(FORMER_IDS_HEADER.as_bytes(), Some(former.as_bytes()))],
+            headers: &[(FORMER_TOPIC_IDS.as_bytes(), Some(former.as_bytes()))],
         };
         let mut batch = BatchBuilder::new().compression(Compression::of(Codec::Lz4));
         batch.push(&record).map_err(|error| self.invalid(&error))?;
