@@ -21,7 +21,7 @@ pub use copy::{
 pub use groups::{
     CopyDependency, CopyProgress, DeliveredRange, GroupAtSource, GroupFacts, GroupHere, GroupMode,
     GroupScope, GroupStep, GroupTopics, GroupTracker, GroupWait, GroupWriter, OffsetCopy, PartitionRole,
-    ShareStart, SourceCommit, SourceEnds, SourceSilence, TopicRole,
+    ShareStart, SourceCommit, SourceEnds, TopicRole,
 };
 pub use identity::BatchIdentity;
 pub use late_records::{AnnouncedBatch, LateCheckpoint, LateObstacle, LatePolicy, LocalWrites, SourceWriter};
