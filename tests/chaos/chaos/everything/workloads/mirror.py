@@ -141,7 +141,7 @@ class Mirror(Workload):
 
     def attempt(self, verb: str, *arguments: str) -> subprocess.CompletedProcess[str]:
         nodes = self.run.nodes
-        if verb in ("check", "move-registry", "recopy"):
+        if verb in ("append-late", "check", "move", "move-registry", "plan", "recopy"):
             arguments += ("--source-config", str(self.source.dir / f"{NAME}.properties"))
         return subprocess.run(
             [nodes.binary, "mirror", verb, NAME, *arguments, "-b", nodes.bootstrap], env=environment(nodes.access_key),
