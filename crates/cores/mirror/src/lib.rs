@@ -6,6 +6,7 @@ mod groups;
 mod identity;
 mod late_records;
 mod partition;
+mod recopy;
 mod reverse_pipeline;
 mod rules;
 mod source_checks;
@@ -26,6 +27,7 @@ pub use groups::{
 pub use identity::BatchIdentity;
 pub use late_records::{AnnouncedBatch, LateCheckpoint, LateObstacle, LatePolicy, LocalWrites, SourceWriter};
 pub use partition::{MirroredPartition, PartitionGoal};
+pub use recopy::RecopyRule;
 pub use reverse_pipeline::{ReversePipeline, ReverseStep, SourceHistory};
 pub use rules::Rules as MirrorRules;
 pub use source_checks::SourceChecks;

@@ -39,7 +39,7 @@ pub enum MirrorFailure {
     Refused { offset: Offset, code: ErrorCode },
     #[error(
         "the source has compacted offset {offset} while this copy was behind for longer than delete.retention.ms, so \
-         it may keep deleted keys or aborted records; copy the topic again with `strom mirror recopy --force`"
+         it may keep deleted keys or aborted records; copy the topic again with `strom mirror recopy`"
     )]
     Compacted { offset: Offset },
 }

@@ -86,7 +86,10 @@ pub(super) async fn run(
     connect: &ConnectionArgs,
     output: &mut Output,
 ) -> Result<(), Error> {
-    let (here, source) = (connect.client(), args.source.cluster(&args.mirror, connect)?);
+    let (here, source) = (
+        connect.client(),
+        args.source.cluster(&args.mirror, connect).await?,
+    );
     let (filter, mut mirror) = (args.topics.filter()?, describe(&args.mirror, &here).await?);
     mirror.mirror_topics.retain(|topic| filter.selects(&topic.topic));
     if mirror.mirror_topics.is_empty() {

@@ -1,11 +1,12 @@
 //! `strom mirror create`: begins to copy another cluster.
 
 mod access;
+mod acl_plan;
 
 use clap::Args;
 use strom_operations::partition_names::named;
 
-use self::access::AccessArgs;
+use self::access::{AccessArgs, AccessCopy};
 use super::names::MirroredArgs;
 use super::quotas::throttles;
 use super::schema_ids;
@@ -21,8 +22,9 @@ use crate::output::Output;
 /// Clients can read the copies. With --forward-writes, they can also write to them. Until a group has members here, its
 /// committed offsets follow the source cluster.
 ///
-/// The command first asks each broker whether it can reach the source cluster. It also copies the ACLs and quotas that
-/// are missing here, for which it connects to the source cluster itself. Run it again to copy newer ones.
+/// The command first asks each broker whether it can reach the source cluster. It also copies missing quotas, and
+/// the ACLs of the selected names, for which it connects to the source cluster itself. It asks first if the ACLs affect
+/// more than the mirror, or if the mirror exists already. It never removes an ACL.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CreateArgs {
     /// Name of the mirror, which is also that of the file with the connection on each broker
@@ -51,7 +53,7 @@ pub(crate) struct CreateArgs {
     /// and producers with acks=0 lose them
     #[arg(long, requires = "forward_writes")]
     force: bool,
-    /// Do not ask for confirmation if a broker or this machine cannot reach the source cluster
+    /// Do not ask for confirmation if the source cluster cannot be reached, or before ACLs are copied
     #[arg(long, short)]
     yes: bool,
 }
@@ -84,17 +86,24 @@ pub(super) async fn run(
         check_quotas(args, user.as_deref(), connect, output).await?;
     }
     if !args.no_schema_check {
-        let source = args.access.source.cluster(mirror, connect);
+        let source = args.access.source.cluster(mirror, connect).await;
         schema_ids::check(source, &client, args.yes || args.dry_run, output).await?;
     }
+    let access = Box::pin(AccessCopy::prepare(args, user.as_deref(), connect)).await;
     client.alter_mirror(mirror, action, &names, args.dry_run).await?;
     output.note(&match args.dry_run {
         true => format!("{mirror} can be created"),
         false => format!("created {mirror}; strom mirror describe {mirror} shows its progress"),
     });
-    args.access
-        .copy(mirror, user.as_deref(), connect, args.dry_run, output)
-        .await;
+    // The mirror works without them, so a failure is only a warning. `strom mirror check` finds what is missing.
+    let copied = match access {
+        Ok(Some(access)) => Box::pin(access.run(output)).await,
+        other => other.map(drop),
+    };
+    if let Err(error) = copied {
+        output.note(&format!("warning: ACLs and quotas are not copied: {error}"));
+        output.note("to copy them, run this command again with --source-config");
+    }
     Ok(())
 }
 
@@ -126,7 +135,7 @@ async fn check_quotas(
     output: &mut Output,
 ) -> Result<(), Error> {
     let quotas = async {
-        let source = args.access.source.cluster(&args.mirror, connect)?;
+        let source = args.access.source.cluster(&args.mirror, connect).await?;
         Ok::<_, Error>(source.client.describe_quotas(&QuotaEntity::new()).await?)
     };
     let throttles = match quotas.await {

@@ -82,7 +82,7 @@ async fn check_late_records(args: &DeleteArgs, connect: &ConnectionArgs, here: &
         mirror = describe(&args.mirror, here).await?;
     }
     let is_unconfirmed = |one: &MirrorPartition| is_reported(one) || is_unwatched(one);
-    let source = match args.source.cluster(&args.mirror, connect) {
+    let source = match args.source.unverified_cluster(&args.mirror, connect) {
         Ok(source) => source,
         // The brokers watch the source, too.
         Err(_) if promoted_partitions(&mirror, is_unconfirmed).is_empty() => return Ok(()),

@@ -6,7 +6,7 @@ use strom_operations::late_records::{LateCount, LateError, LatePartition, LatePr
 use strom_operations::mirror_status::state_of;
 
 use super::registry::{is_registry_topic, registry_topic};
-use super::source::{CONCURRENT_MAX, cluster_id, is_same_cluster};
+use super::source::{CONCURRENT_MAX, check_identity};
 use crate::exit::Error;
 use crate::kafka::admin::mirrors::CopyState;
 use crate::kafka::{Client, TopicPartition};
@@ -69,15 +69,7 @@ pub(super) async fn survey<'a>(
     if selected.is_empty() {
         return Ok(statuses);
     }
-    let expected = mirror.source_cluster_id.as_deref().filter(|id| !id.is_empty());
-    if (expected.is_some() && cluster_id(source).await?.as_deref() != expected)
-        || is_same_cluster(source, here).await?
-    {
-        return Err(Error::failed(
-            "the address of the source leads to another cluster than the one that the mirror has copied",
-            "name the brokers' file with --source-config",
-        ));
-    }
+    check_identity(mirror, source, here).await?;
     let registry = registry_topic(here).await?;
     let progress = Box::pin(LateProgress::peek(here)).await?;
     for (key, described) in selected {

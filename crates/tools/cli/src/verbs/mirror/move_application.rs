@@ -22,8 +22,8 @@ use super::source::{SourceArgs, SourceCluster, is_internal};
 use super::switch::{Switch, SwitchArgs, describe};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
+use crate::kafka::KafkaError;
 use crate::kafka::admin::mirrors::MirrorAction;
-use crate::kafka::{KafkaError, Properties};
 use crate::output::Output;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -80,14 +80,10 @@ struct ApplicationMove<'a> {
 }
 
 pub(super) async fn run(args: &MoveArgs, connect: &ConnectionArgs, output: &mut Output) -> Result<(), Error> {
-    let here = SourceCluster {
-        client: connect.client(),
-        user: None,
-        properties: Properties::default(),
-    };
+    let here = SourceCluster::here(connect);
     let mut application = ApplicationMove {
         args,
-        source: args.source.cluster(&args.mirror, connect)?,
+        source: args.source.cluster(&args.mirror, connect).await?,
         registry_topic: registry_topic(&here.client).await?,
         here,
         begun: Instant::now(),

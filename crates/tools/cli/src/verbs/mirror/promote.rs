@@ -50,12 +50,13 @@ pub(super) async fn run(
     if !args.force && !switch.topics().is_empty() {
         let mut registries = Vec::from_iter(switch.topics().iter().map(|one| one.topic.as_str()));
         registries.retain(|topic| is_registry_topic(topic, &registry));
-        let warning = match args.source.cluster(mirror, connect) {
+        let warning = match args.source.unverified_cluster(mirror, connect) {
             Ok(source) => {
                 for topic in registries {
+                    Box::pin(source.verify(mirror, &client)).await?;
                     Box::pin(check_stopped(&source, topic)).await?;
                 }
-                known_producers(&source, switch.topics(), switch.forwards_writes).await
+                known_producers(&source, &client, mirror, switch.topics(), switch.forwards_writes).await
             }
             Err(error) if !registries.is_empty() => {
                 return Err(Error::failed(

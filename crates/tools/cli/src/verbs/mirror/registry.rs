@@ -65,8 +65,8 @@ pub(super) async fn check_stopped(source: &SourceCluster, name: &str) -> Result<
     }
     match source.hides(ResourceType::Group).await? {
         true => Err(Error::failed(
-            "it is not known whether the old registry has stopped, because the user cannot see all groups",
-            "let the user describe all groups of the source cluster",
+            "it is not known whether the old registry has stopped, because the user may not see all groups",
+            "let the user describe all groups and ACLs of the source cluster",
         )),
         false => Ok(()),
     }

@@ -60,7 +60,7 @@ pub(super) async fn advise(source: &SourceCluster, here: &Client, mirror: &str, 
     for (count, noun) in [(acls.len(), "ACL"), (quotas.len(), "quota")] {
         if count > 0 {
             let count = quantity(count, noun);
-            let text = format!("`strom mirror create` copies {count}{exception}");
+            let text = format!("`strom mirror create` copies up to {count}{exception}");
             advice.notes.push(text);
         }
     }
@@ -70,8 +70,8 @@ pub(super) async fn advise(source: &SourceCluster, here: &Client, mirror: &str, 
 async fn advise_on_transactions(source: &SourceCluster, advice: &mut Advice) {
     match source.hides(ResourceType::TransactionalId).await {
         Ok(true) => {
-            let text = "let the mirror's user describe all transactional ids of the source; otherwise transactional \
-                        producers may be missing in this plan";
+            let text = "let the mirror's user describe all transactional ids and ACLs of the source; otherwise \
+                        transactional producers may be missing in this plan";
             advice.tasks.push(text.to_owned());
         }
         Ok(false) => {}
