@@ -98,7 +98,7 @@ const FAULTS: [(&str, &str, Fault); 22] = [
         |source, _| source.is_restricted = true,
     ),
     ("not_checked", "another cluster than old", |source, _| {
-        source.id = Some("third")
+        source.id = Some("third");
     }),
     ("acls_missing", "User:alice", |source, _| source.has_acls = true),
     ("not_checked", "ACLs", |source, _| source.is_restricted = true),
