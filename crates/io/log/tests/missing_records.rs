@@ -304,6 +304,20 @@ fn a_segment_of_another_log_is_noticed_although_it_has_the_same_size_and_offsets
 }
 
 #[test]
+fn the_seal_of_another_log_does_not_excuse_an_active_segment() {
+    let disk = twins(Stop::Clean);
+    let (dir, _) = on(&disk, manual());
+    append(&dir.log(id(1), "t", small()).unwrap(), 1, 600).unwrap();
+    write_and_flush(&dir);
+    dir.close(BrokerEpoch(2)).unwrap();
+    let disk = disk.after_kill();
+    let active = files(&disk, "log").pop().unwrap();
+    replace_by_twin(&disk, &active);
+    replace_by_twin(&disk, &active.with_extension("seal"));
+    assert!(is_quarantined(&disk));
+}
+
+#[test]
 fn a_damaged_or_repaired_first_batch_is_not_taken_for_that_of_another_log() {
     let disk = twins(Stop::Clean);
     let file = disk.open(&files(&disk, "log")[0], false).unwrap();

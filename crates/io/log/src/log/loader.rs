@@ -256,7 +256,10 @@ impl LogLoader<'_> {
             .partition_point(|segment| segment.base_offset <= point.segment_base);
         let followed = next < state.segments.len();
         let segment = next.checked_sub(1).and_then(|at| state.segments.get(at));
-        followed && segment.is_some_and(|segment| self.has_seal(segment))
+        segment.filter(|_| followed).is_some_and(|segment| {
+            let seal = self.files.read_seal(segment.base_offset);
+            seal.and_then(|seal| seal.log_bytes) == Some(segment.size)
+        })
     }
 
     fn list_files(&self) -> Result<(Vec<Offset>, Vec<Offset>), LogError> {
