@@ -9,7 +9,6 @@ mod assignor;
 mod classic;
 mod classic_group_member;
 mod config;
-mod connect_revocations;
 mod consumer;
 mod context;
 mod coordinator;
@@ -36,7 +35,6 @@ pub use config::{
     BoundedSetting, Config, ConsumerConfig, GroupConfig, Limits, MigrationPolicy, ShareConfig, StreamsConfig,
     StreamsGroupConfig,
 };
-pub use connect_revocations::ConnectRevocations;
 pub use consumer::{ConsumerGroupDescription, ConsumerGroupMemberDescription, MemberType};
 pub use coordinator::{
     Coordinator, FetchedOffset, GroupCounts, GroupFilter, GroupProgress, ListedGroup, RequestedOffset,
@@ -54,8 +52,8 @@ pub use record::{
     ClassicMemberMetadata, ConsumerGroupRecord, ConsumerMemberMetadata, CurrentAssignment, CurrentTasks,
     GroupEpoch, GroupMetadataValue, InternalTopicSettings, MemberMetadata, MemberState, OffsetCommitValue,
     OffsetKey, Protocol, Record, ResolvedRegex, ShareAssignment, ShareGroupRecord, ShareMemberMetadata,
-    SourceOffsetValue, StreamsEndpoint, StreamsGroupEpoch, StreamsGroupRecord, StreamsMemberMetadata,
-    StreamsTask, StreamsTopology, Subtopology, TargetEpoch, TaskId, TaskRole,
+    StreamsEndpoint, StreamsGroupEpoch, StreamsGroupRecord, StreamsMemberMetadata, StreamsTask,
+    StreamsTopology, Subtopology, TargetEpoch, TaskId, TaskRole,
 };
 pub use replies::{
     ConsumerGroupHeartbeatReply, EndpointPartitions, JoinGroupReply, JoinedMember, LeaveGroupReply,

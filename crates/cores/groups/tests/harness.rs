@@ -94,7 +94,7 @@ impl Shell {
                     self.in_flight
                         .push_back((*token, vec![LogEntry::Marker(*marker)]));
                 }
-                Effect::Transition { .. } | Effect::DeadLettersDropped { .. } => {}
+                Effect::Transition { .. } => {}
             }
             self.effects.push(effect);
         }

@@ -2,7 +2,6 @@
 
 mod archives;
 mod changes;
-mod other_objects;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,5 +4,4 @@ pub mod partitioner;
 pub mod producer;
 mod replies;
 mod sender;
-pub mod single_batch;
 pub mod transactional_producer;

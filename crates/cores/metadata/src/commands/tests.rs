@@ -3,7 +3,6 @@
 mod brokers;
 mod configs;
 mod controllers;
-mod dead_letters;
 mod directories;
 mod features;
 mod mirror_settings;

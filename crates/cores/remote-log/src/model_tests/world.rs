@@ -274,7 +274,6 @@ impl World {
         };
         let at = LeaderTime {
             hold: strom_types::ExpiryHold::None,
-            kept_from: Offset::MAX,
             now: self.now,
             wall,
             timestamp: wall,

@@ -145,8 +145,7 @@ impl LogState {
             epochs: epochs.clone(),
             checkpoint_seq: seq,
             recovery_cap,
-            // Also if the checkpoint has it. If that file is lost, deleted records must not return.
-            log_start: log_start.or(Some(self.offsets.start).filter(|start| *start > 0)),
+            log_start,
             reset_at,
             journal_seq: self.epoch_file.journal_seq,
             cleaned: self.cleaned.up_to(recovery_cap.unwrap_or(Offset::MAX)),

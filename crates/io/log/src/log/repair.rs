@@ -285,9 +285,7 @@ impl LogRepair<'_> {
             segment.first_batch_crc = Some(crc);
         }
         state.checkpoint_dirty = true;
-        files.record_first_batch(&state);
-        drop(state);
-        files.dir.durable_offsets.sync_lowered()
+        Ok(())
     }
 
     /// `None` if no written segment has the offset.

@@ -65,12 +65,13 @@ impl MirrorWrites {
         self.gate.role()
     }
 
-    pub(super) fn kept_from(&self) -> Offset {
-        self.gate.kept_from()
-    }
-
-    pub(super) fn set_copies_back(&mut self, copies_back: bool) {
-        self.gate.set_copies_back(copies_back);
+    /// The first offset that retention and compaction should keep for a reverse copy. The live cluster comes first, so a
+    /// full disk ends that.
+    pub(super) fn kept_from(&self, log: &Log) -> Offset {
+        let start = self.gate.reverse_start();
+        start
+            .filter(|_| !log.tiered().disk_is_full())
+            .unwrap_or(Offset::MAX)
     }
 
     pub(super) fn admit_marker(
@@ -158,13 +159,13 @@ impl Partition {
         batch: &ValidatedBatch,
     ) -> Result<(LeaderEpoch, WriteAdmission), ErrorCode> {
         let leader_epoch = self.admit_append(inner, batch)?;
-        let log_end = || self.log.local().log_end_offset();
-        inner.check_condition(batch, leader_epoch, log_end)?;
+        inner.check_condition(batch, leader_epoch, || self.log.local().log_end_offset())?;
         let last_batch_of = |id| self.log.local().last_batch_of(id).map_err(|error| error.code());
         let header = write_header(&batch.batch.header);
-        let admission = inner.mirror.gate.admit(leader_epoch, &header, last_batch_of)?;
-        admission.check_offset_stamp(batch.batch.header.partition_leader_epoch, log_end)?;
-        Ok((leader_epoch, admission))
+        Ok((
+            leader_epoch,
+            inner.mirror.gate.admit(leader_epoch, &header, last_batch_of)?,
+        ))
     }
 
     fn append_released(&self, mut inner: MutexGuard<'_, Inner>, released: Vec<WaitingWrite>) {
@@ -217,10 +218,10 @@ impl MirrorLog<'_> {
         mirror.gate.set_copied_back(self.leader_epoch, end);
     }
 
-    /// See [`WriteGate::set_lacks_room`].
-    pub fn set_lacks_room(&self, lacks_room: bool) {
+    /// See [`WriteGate::set_copies_back`].
+    pub fn set_copies_back(&self, copies_back: bool) {
         let mirror = &mut self.partition.inner.lock().mirror;
-        mirror.gate.set_lacks_room(self.leader_epoch, lacks_room);
+        mirror.gate.set_copies_back(self.leader_epoch, copies_back);
     }
 
     /// See [`WriteGate::take_refused_transaction`].

@@ -239,12 +239,10 @@ async fn fetch_footer(
         });
     }
     let bytes = cache.read(object, range).await?;
-    segment
-        .decode_footer(&bytes)
-        .map_err(|source| SegmentError::Footer {
-            object: object.name.clone(),
-            source,
-        })
+    SegmentFooter::decode(&bytes).map_err(|source| SegmentError::Footer {
+        object: object.name.clone(),
+        source,
+    })
 }
 
 fn length(bytes: usize) -> u64 {

@@ -1,11 +1,9 @@
 //! `strom topic restore`: creates a topic with the records of a backup, or of the trash if no backup has them.
 
-mod registry;
-
 use clap::Args;
 use strom_types::ErrorCode;
 
-use crate::args::{KeyValue, TimeSpan};
+use crate::args::{KeyValue, NoConfirmation, TimeSpan};
 use crate::changes::restore::from_trash::restore_entry;
 use crate::changes::restore::{RestoreTarget, RestoredTopic};
 use crate::datetime::{Timestamp, rfc3339};
@@ -55,12 +53,8 @@ pub(crate) struct RestoreArgs {
     /// Check the restore point without creating the topic
     #[arg(long, visible_alias = "validate-only")]
     dry_run: bool,
-    /// Delete the existing topic first; only for the topic of the schema registry
-    #[arg(long, requires = "time", conflicts_with = "to")]
-    replace: bool,
-    /// Do not ask for confirmation of --replace
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    _confirmation: NoConfirmation,
 }
 
 pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
@@ -81,10 +75,7 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
     if args.allow_outdated {
         configs.push(("strom.restore.allow.outdated", "true"));
     }
-    let created = match args.replace {
-        true => Ok(Box::pin(registry::replace(&target, &configs, args.yes, client, output)).await?),
-        false => target.create(&configs, client).await,
-    };
+    let created = target.create(&configs, client).await;
     let mut hint = REFUSED.to_owned();
     if let (Err(error), None) = (&created, args.time)
         && let Some(listing) = trash_instead(error, &args.topic, client).await
