@@ -370,14 +370,14 @@ groups:
         annotations:
           manual: docs/operating/findings.md#mirror
           summary: "{{ $value }} partitions of the mirror {{ $labels.mirror }} can no longer be reverted."
-          description: "strom mirror describe --partitions shows the reasons. Look for producers that still write to the source cluster."
+          description: "strom mirror describe --partitions shows the reasons. Stop producers that still write to the source cluster, and run strom mirror append-late."
       - alert: StromMirrorLateRecords
         expr: sum by (mirror, topic) (strom_mirror_late_records{job="strom"}) > 0
         labels: { severity: warning }
         annotations:
           manual: docs/operating/findings.md#mirror
           summary: "The source cluster got {{ $value }} records for {{ $labels.topic }} after its promotion."
-          description: "These records are not in this cluster. Find the producers that still write there, and stop them."
+          description: "The mirror does not copy these records. Stop the producers that still write there, and run strom mirror append-late."
       - alert: StromMirrorGroupOnBothSides
         expr: sum by (mirror) (strom_mirror_groups_on_both_sides{job="strom"}) > 0
         # A member that has crashed stays in its group until its session expires, by default after 45 seconds.

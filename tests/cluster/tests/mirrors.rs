@@ -1,6 +1,7 @@
 //! End-to-end test of mirrors: one cluster copies the topics and groups of another one, and takes over.
 
 mod groups;
+mod late_records;
 mod names;
 mod restores;
 mod switches;
@@ -297,34 +298,6 @@ async fn a_producer_continues_through_a_promotion_and_a_revert() {
     .await;
     assert_eq!(alter(&target, REVERT).await, INVALID_REQUEST);
     assert_eq!(write(&target, of_producer(4, "still")).await, 7);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn records_that_were_deleted_before_they_were_copied_back_leave_a_gap() {
-    let folder = TempDir::new().unwrap();
-    let source = source().await;
-    let target = forwarding_target(&source, &folder).await;
-    switch(&target, PROMOTE, PROMOTED).await;
-    let file = folder.path().join(format!("{MIRROR}.properties"));
-    let connection = fs::read(&file).unwrap();
-    fs::remove_file(&file).unwrap();
-    until("the source is unavailable", || async {
-        partitions(&target).await?[0]
-            .detail
-            .contains("cannot read")
-            .then_some(())
-    })
-    .await;
-    write(&target, batch(&["a", "b", "c"])).await;
-    write(&target, batch(&["d"])).await;
-    let mut new = RawClient::connect(&target.bootstrap()).await;
-    assert_eq!(delete_records(&mut new, TOPIC, 0, 2).await, (2, NONE));
-    fs::write(&file, connection).unwrap();
-    switch(&target, REVERT, COPYING).await;
-    let mut old = RawClient::connect(&source.bootstrap()).await;
-    let copied_back = read_all(&mut old, TOPIC, 0, 2).await;
-    assert_eq!(copied_back, [(2, "c".to_owned()), (3, "d".to_owned())]);
-    assert_eq!(write(&target, batch(&["e"])).await, 4);
 }
 
 #[tokio::test(flavor = "multi_thread")]

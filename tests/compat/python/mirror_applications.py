@@ -8,6 +8,7 @@ import json
 
 import share_groups
 from checks import equal, expect, wait_for
+from confluent_kafka import Consumer, TopicPartition
 from connect import LineWriter, Worker
 from member import Member
 from migration import MIRROR, SECONDS, create_topics, end_offset, main, messages, numbered, send, values_of
@@ -77,6 +78,40 @@ def connect_moves_with_a_rolling_restart(run):
     lines.join()
     wait_for("the last line", lambda: end_offset(run.target, topic) >= lines.count, SECONDS)
     run.expect_values(topic, numbered("line", lines.count))
+
+
+@scenario()
+def a_removed_connect_worker_stops_its_tasks(run):
+    kafka, strom = targets(run)
+    topic, file = kafka.topic("lines"), run.directory / "lines.txt"
+    lines = LineWriter(file)
+    run.cleanup.callback(lines.ending.set)
+
+    def start_worker(target):
+        worker = Worker(target, run.directory, exactly_once_source_support="disabled")
+        run.cleanup.callback(worker.kill)
+        return worker
+
+    def copies_of_a_new_line():
+        number = lines.count
+        wait_for("later lines", lambda: f"line {number + 250}" in values_of(messages(run.source.bootstrap, topic)), SECONDS)
+        return values_of(messages(run.source.bootstrap, topic)).count(f"line {number}")
+
+    old = start_worker(kafka)
+    connector = {"connector.class": "org.apache.kafka.connect.file.FileStreamSourceConnector", "file": str(file), "topic": topic}
+    wait_for("the connector to be created", lambda: old.request("/connectors/lines/config", connector), SECONDS)
+    equal(copies_of_a_new_line(), 1, "the copies of a line")
+    run.create_mirror(topics_of(kafka), "--forward-writes")
+    old.stop()
+    start_worker(strom)
+    equal(copies_of_a_new_line(), 1, "the copies of a line after the move")
+    old = start_worker(kafka)
+    run.wait_until_held(kafka.name("workers"), lambda: None)
+    # The worker in Kafka needs some time to start its task.
+    copies_of_a_new_line()
+    equal(copies_of_a_new_line(), 1, "the copies of a line with a worker in each cluster")
+    old.stop()
+    equal(copies_of_a_new_line(), 1, "the copies of a line after the second move")
 
 
 def start_counting(run, kafka, protocol):
@@ -265,9 +300,54 @@ def groups_of_a_standby_begin_after_the_failover(run):
     counts.finish()
 
 
+@scenario()
+def offsets_of_a_standby_wait_for_the_output(run):
+    create_topics(run.source.bootstrap, {"input": (1, {}), "output": (1, {})})
+    write(run.source, "input", "input")
+    reader = Consumer({"bootstrap.servers": run.source.bootstrap, "group.id": APPLICATION})
+    run.cleanup.callback(reader.close)
+
+    def commit(offset):
+        reader.commit(offsets=[TopicPartition("input", 0, offset)], asynchronous=False)
+
+    def throttle(rate):
+        run.strom("config", "alter", "--broker-defaults", "--set", f"mirror.replication.throttled.rate={rate}")
+
+    def expect_first_offset():
+        equal(run.offsets(run.target, APPLICATION), {("input", 0): 10}, "the offsets while output is missing")
+
+    commit(10)
+    run.create_mirror(["input", "output"], "--standby")
+    run.wait_for_offsets(APPLICATION, run.source, run.target)
+    throttle(1_000_000)
+    run.target.stop()
+    send(run.source.bootstrap, "output", [b"x" * 100_000] * 800)
+    commit(100)
+    run.target.start()
+    wait_for("the coordinator", lambda: run.offsets(run.target, APPLICATION), SECONDS)
+    watch(12, expect_first_offset)
+    throttle(1_000_000_000)
+    run.wait_for_offsets(APPLICATION, run.source, run.target)
+    equal(end_offset(run.target, "output"), 800, "the end of the output")
+
+
+@scenario()
+def a_stopped_share_group_shows_what_it_would_repeat(run):
+    kafka, strom = targets(run)
+    jobs, group = kafka.topic("jobs"), share_groups.share_group(strom)
+    kafka.send_ok(jobs, ["released", "accepted", "accepted"], linger_ms=100)
+    run.create_mirror([jobs], "--forward-writes")
+    worker = share_groups.joined(strom, group, jobs, **share_groups.EXPLICIT)
+    for message in share_groups.poll_some(worker)[1:]:
+        worker.acknowledge(message)
+    worker.close()
+    wait_for("the number", lambda: "receives 2 finished records again" in str(run.described()[0]["problems"]), SECONDS)
+
+
 if __name__ == "__main__":
     main(
         __doc__, connect_moves_with_a_rolling_restart, classic_streams_move, classic_streams_start_early,
         streams_protocol_moves, streams_protocol_starts_early, a_share_group_moves,
-        groups_of_a_standby_begin_after_the_failover,
+        groups_of_a_standby_begin_after_the_failover, a_removed_connect_worker_stops_its_tasks,
+        offsets_of_a_standby_wait_for_the_output, a_stopped_share_group_shows_what_it_would_repeat,
     )

@@ -221,6 +221,7 @@ def a_produce_quota(run):
     for second in range(seconds):
         producer.write([value.ljust(byte_rate * factor // 10) for value in numbered(second, 10)])
         time.sleep(1)
+    wait_for("a finding", lambda: "throttles forwarded writes" in run.attempt("cluster", "doctor", "-o", "json").stdout, SECONDS)
     # The promotion must begin while requests wait, and not after a minute of observation.
     run.switch("promote", [ORDERS], "--force")
     producer.finish()

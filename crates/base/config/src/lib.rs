@@ -54,6 +54,7 @@ pub use layers::{BrokerLayers, ConfigMap, Source};
 pub use loggers::{LOGGER_PREFIX, describe_loggers, log_directives, validate_logger};
 pub use mirrored::{
     ConfigCopy, FORMER_TOPIC_IDS, Omission, SourceConfig, copy_configs, copy_validation, former_topic_ids,
+    split_topic_ids,
 };
 pub use object_store::{ObjectStoreService, ObjectStoreUrl};
 pub use offset_reset::OffsetReset;

@@ -156,10 +156,15 @@ pub fn copy_validation(source: &[SourceConfig<'_>]) -> BTreeMap<String, ConfigCo
     copies
 }
 
+/// The ids in a value of [`FORMER_TOPIC_IDS`]. Entries with another length are left out, and long lists are cut.
+pub fn split_topic_ids(list: &str) -> impl Iterator<Item = &str> {
+    let ids = list.split(',').map(str::trim);
+    ids.filter(|id| id.len() == ID_BYTES).take(FORMER_IDS_MAX)
+}
+
 /// The [`FORMER_TOPIC_IDS`] of a copy, from the id of its source topic and that topic's own value.
 pub fn former_topic_ids(source_id: &str, inherited: &str) -> String {
-    let inherited = inherited.split(',').map(str::trim);
-    let inherited = inherited.filter(|id| id.len() == ID_BYTES && *id != source_id);
+    let inherited = split_topic_ids(inherited).filter(|id| *id != source_id);
     let ids = std::iter::once(source_id).chain(inherited);
     Vec::from_iter(ids.take(FORMER_IDS_MAX)).join(",")
 }

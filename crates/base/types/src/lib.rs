@@ -28,7 +28,7 @@ pub use coordinator::{
     AppendToken, GROUP_MEMBER_BYTES_MAX, GROUP_METADATA_TOPIC, RequestId, TRANSACTION_STATE_TOPIC,
     client_error, coordinator_partition, is_internal_topic, java_hash,
 };
-pub use dead_letters::DEAD_LETTER_FAILURE_PREFIX;
+pub use dead_letters::{DEAD_LETTER_FAILURE_PREFIX, DEAD_LETTERS_WAITING, REDRIVE_TOPIC_SUFFIX};
 pub use epochs::{BrokerEpoch, LeaderEpoch, MetadataOffset, MetadataPosition, PartitionEpoch};
 pub use error_code::{ErrorCode, OUTCOME_UNKNOWN, UnknownErrorCode};
 pub use expiry_hold::{ExpiryHold, USUAL_STOP_MS_MAX};

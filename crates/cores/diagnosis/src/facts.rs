@@ -29,6 +29,8 @@ pub struct Facts {
     /// The nodes ping each other, so a link that they do not report works. Only needed if a node is missing.
     pub has_pings: bool,
     pub groups: Vec<GroupFacts>,
+    /// Only fetched if there are share groups.
+    pub compacted_dead_letter_topics: Vec<String>,
     /// Of the partitions in which a group has lag.
     pub start_offsets: BTreeMap<TopicPartition, Offset>,
     pub stable_offsets: BTreeMap<TopicPartition, Offset>,

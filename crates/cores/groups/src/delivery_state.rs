@@ -81,6 +81,29 @@ impl SharePartitionState {
         finished.map(ShareStateBatch::offsets).sum()
     }
 
+    /// Number of records below `end` that wait for their dead letters.
+    pub(crate) fn archiving_count(&self, end: Offset) -> i64 {
+        let waiting = self
+            .batches
+            .iter()
+            .filter(|batch| batch.state == DeliveryState::Archiving);
+        waiting
+            .map(|batch| batch.offsets().min(end.saturating_sub(batch.first_offset)).max(0))
+            .sum()
+    }
+
+    /// Number of waiting records that get neither a dead letter nor another delivery if `next` replaces this state.
+    pub(crate) fn dead_letters_dropped_by(&self, next: Option<&SharePartitionState>) -> i64 {
+        match next {
+            // A mirror has copied this state, and the source cluster writes the letters.
+            _ if self.leader_epoch == LeaderEpoch::NONE => 0,
+            // Leaders count what they drop.
+            Some(next) if next.state_epoch == self.state_epoch => 0,
+            Some(next) if next.start_offset >= 0 => self.archiving_count(next.start_offset),
+            _ => self.archiving_count(Offset::MAX),
+        }
+    }
+
     /// Memory that the state takes.
     pub(crate) fn bytes(&self) -> usize {
         size_of::<SharePartitionState>() + self.batches.len() * size_of::<ShareStateBatch>()

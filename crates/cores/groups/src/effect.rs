@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strom_types::{AppendToken, RequestId};
+use strom_types::{AppendToken, RequestId, TopicIdPartition};
 
 use crate::record::Record;
 use crate::replies::Reply;
@@ -31,6 +31,12 @@ pub enum Effect {
     WriteMarker {
         token: AppendToken,
         marker: EndTransaction,
+    },
+    /// A reset or a deletion has removed records of a share group that waited for their dead letters.
+    DeadLettersDropped {
+        group: Arc<str>,
+        partition: TopicIdPartition,
+        records: u64,
     },
     /// A group changed its state. For logs and metrics.
     Transition {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use strom_types::{AppendToken, ErrorCode, LeaderEpoch, Offset, RequestId, TopicId, TopicIdPartition};
 
 use crate::config::GroupConfig;
-use crate::record::Protocol;
+use crate::record::{Protocol, SourceOffsetValue};
 use crate::replies::{
     ConsumerGroupHeartbeatReply, JoinGroupReply, LeaveGroupReply, LeavingMemberReply, Reply,
     StreamsGroupHeartbeatReply, SyncGroupReply,
@@ -47,7 +47,7 @@ pub enum Event {
     RemoveMembers(String),
     /// A mirror has handled these offsets of a group in its source cluster. The event may be ignored, so it is repeated.
     /// [`crate::Coordinator::source_offsets`] shows the outcome.
-    StoreSourceOffsets(String, Vec<(TopicPartition, Offset)>),
+    StoreSourceOffsets(String, Vec<(TopicPartition, SourceOffsetValue)>),
     /// The records of this append are committed: the high watermark has passed them.
     Appended {
         token: AppendToken,
@@ -168,7 +168,7 @@ pub struct OffsetCommit {
 
 impl OffsetCommit {
     /// Whether the request names no member, as from older producers and clients outside the group.
-    pub(crate) fn is_anonymous(&self) -> bool {
+    pub fn is_anonymous(&self) -> bool {
         self.generation < 0 && self.member_id.is_empty() && self.group_instance_id.is_none()
     }
 }

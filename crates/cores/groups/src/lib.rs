@@ -9,6 +9,7 @@ mod assignor;
 mod classic;
 mod classic_group_member;
 mod config;
+mod connect_revocations;
 mod consumer;
 mod context;
 mod coordinator;
@@ -35,6 +36,7 @@ pub use config::{
     BoundedSetting, Config, ConsumerConfig, GroupConfig, Limits, MigrationPolicy, ShareConfig, StreamsConfig,
     StreamsGroupConfig,
 };
+pub use connect_revocations::ConnectRevocations;
 pub use consumer::{ConsumerGroupDescription, ConsumerGroupMemberDescription, MemberType};
 pub use coordinator::{
     Coordinator, FetchedOffset, GroupCounts, GroupFilter, GroupProgress, ListedGroup, RequestedOffset,
@@ -52,8 +54,8 @@ pub use record::{
     ClassicMemberMetadata, ConsumerGroupRecord, ConsumerMemberMetadata, CurrentAssignment, CurrentTasks,
     GroupEpoch, GroupMetadataValue, InternalTopicSettings, MemberMetadata, MemberState, OffsetCommitValue,
     OffsetKey, Protocol, Record, ResolvedRegex, ShareAssignment, ShareGroupRecord, ShareMemberMetadata,
-    StreamsEndpoint, StreamsGroupEpoch, StreamsGroupRecord, StreamsMemberMetadata, StreamsTask,
-    StreamsTopology, Subtopology, TargetEpoch, TaskId, TaskRole,
+    SourceOffsetValue, StreamsEndpoint, StreamsGroupEpoch, StreamsGroupRecord, StreamsMemberMetadata,
+    StreamsTask, StreamsTopology, Subtopology, TargetEpoch, TaskId, TaskRole,
 };
 pub use replies::{
     ConsumerGroupHeartbeatReply, EndpointPartitions, JoinGroupReply, JoinedMember, LeaveGroupReply,

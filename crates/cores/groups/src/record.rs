@@ -42,7 +42,7 @@ pub enum Record {
     SourceOffset {
         key: OffsetKey,
         /// `None` = a tombstone.
-        offset: Option<Offset>,
+        offset: Option<SourceOffsetValue>,
     },
     GroupMetadata {
         group: Arc<str>,
@@ -79,6 +79,14 @@ impl Record {
             | Record::StreamsGroup { group, .. } => group,
         }
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SourceOffsetValue {
+    /// -1 = the source cluster has none.
+    pub offset: Offset,
+    /// A client outside the group has committed a newer offset here.
+    pub is_superseded: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

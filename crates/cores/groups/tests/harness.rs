@@ -94,7 +94,7 @@ impl Shell {
                     self.in_flight
                         .push_back((*token, vec![LogEntry::Marker(*marker)]));
                 }
-                Effect::Transition { .. } => {}
+                Effect::Transition { .. } | Effect::DeadLettersDropped { .. } => {}
             }
             self.effects.push(effect);
         }

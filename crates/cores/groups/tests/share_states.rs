@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use strom_groups::{
-    Config, DeletedTopic, Event, Record, ShareGroupHeartbeat, ShareGroupRecord, ShareGroupRequest,
+    Config, DeletedTopic, DeliveryState, Effect, Event, Record, ShareGroupHeartbeat, ShareGroupRecord,
+    ShareGroupRequest, ShareOffset, SharePartitionState, ShareStateBatch,
 };
-use strom_types::{ErrorCode, TopicIdPartition};
+use strom_types::{ErrorCode, LeaderEpoch, TopicIdPartition};
 
 use crate::harness::consumer::Cluster;
 use crate::harness::{LogEntry, Shell, share};
@@ -22,7 +23,6 @@ fn with_group() -> (Shell, Cluster) {
 }
 
 fn heartbeat(shell: &mut Shell, member_epoch: i32, host: &str) {
-    let request = shell.request();
     let heartbeat = ShareGroupHeartbeat {
         member_id: "m".to_owned(),
         member_epoch,
@@ -30,10 +30,15 @@ fn heartbeat(shell: &mut Shell, member_epoch: i32, host: &str) {
         subscribed_topic_names: (member_epoch == 0).then(|| vec!["t".to_owned()]),
         ..ShareGroupHeartbeat::default()
     };
+    send(shell, ShareGroupRequest::Heartbeat(heartbeat));
+}
+
+fn send(shell: &mut Shell, action: ShareGroupRequest) {
+    let request = shell.request();
     shell.step(Event::ShareGroup {
         request,
         group_id: "g".to_owned(),
-        action: ShareGroupRequest::Heartbeat(heartbeat),
+        action,
     });
     shell.append_all();
 }
@@ -94,5 +99,78 @@ fn states_of_deleted_topics_are_deleted_later_if_that_has_failed() {
         shell.advance(Duration::from_secs(3_600));
         shell.append_all();
         assert_eq!(has_state(&shell, partition), is_lost);
+    }
+}
+
+/// Writes a state in which the records from `first_offset` to 9 wait for their dead letters.
+fn write_waiting(shell: &mut Shell, partition: TopicIdPartition, first_offset: i64) {
+    let mut records = shell.log.iter().rev().filter_map(share_record);
+    let latest = records.find_map(|record| match record {
+        ShareGroupRecord::Partition { value, .. } => value.as_deref(),
+        _ => None,
+    });
+    let state = SharePartitionState {
+        start_offset: first_offset,
+        batches: vec![ShareStateBatch {
+            first_offset,
+            last_offset: 9,
+            state: DeliveryState::Archiving,
+            delivery_count: 1,
+        }],
+        ..*latest.expect("a leader has read the state")
+    };
+    send(shell, ShareGroupRequest::WriteStates(vec![(partition, state)]));
+}
+
+#[test]
+fn each_change_that_drops_waiting_dead_letters_reports_them() {
+    let reset = |start_offset| {
+        ShareGroupRequest::AlterOffsets(vec![ShareOffset {
+            topic: "t".to_owned(),
+            partition: 0,
+            start_offset,
+            batches: Vec::new(),
+        }])
+    };
+    for (change, expected) in [
+        ("rewind", 0),
+        ("skip", 2),
+        ("offsets", 5),
+        ("group", 5),
+        ("topic", 5),
+    ] {
+        let (mut shell, cluster) = with_group();
+        let partition = cluster.partition("t", 0);
+        send(
+            &mut shell,
+            ShareGroupRequest::ReadStates(vec![(partition, LeaderEpoch(0))]),
+        );
+        write_waiting(&mut shell, partition, 0);
+        write_waiting(&mut shell, partition, 5);
+        heartbeat(&mut shell, -1, "/host");
+        let offsets = shell
+            .coordinator
+            .describe_share_offsets("g")
+            .expect("a share group");
+        assert_eq!(offsets[0].archiving_count, 5);
+        match change {
+            "rewind" => send(&mut shell, reset(0)),
+            "skip" => send(&mut shell, reset(7)),
+            "offsets" => send(&mut shell, ShareGroupRequest::DeleteOffsets(vec!["t".to_owned()])),
+            "group" => {
+                let request = shell.request();
+                shell.step(Event::DeleteGroups(request, vec!["g".to_owned()]));
+            }
+            _ => shell.step(Event::TopicsDeleted(vec![DeletedTopic {
+                id: partition.topic_id,
+                name: "t".to_owned(),
+            }])),
+        }
+        shell.append_all();
+        let dropped = shell.effects.iter().map(|effect| match effect {
+            Effect::DeadLettersDropped { records, .. } => *records,
+            _ => 0,
+        });
+        assert_eq!(dropped.sum::<u64>(), expected, "{change}");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use strom_groups::{
     Config, ConsumerGroupHeartbeat, DeliveryState, Event, JoinGroup, OffsetCommit, OffsetCommitPartition,
-    Protocol, Reply, ShareGroupHeartbeat, ShareGroupRequest, ShareOffset, ShareStateBatch,
+    Protocol, Reply, ShareGroupHeartbeat, ShareGroupRequest, ShareOffset, ShareStateBatch, SourceOffsetValue,
     StreamsGroupHeartbeat, StreamsTopology, Subtopology, TopicPartition,
 };
 use strom_types::GroupSide::{self, Here, Returned, Source};
@@ -253,7 +253,11 @@ fn copied_ranges_are_stored_and_can_be_read_without_fencing_the_leader() {
 fn offsets_of_the_source_last_as_long_as_their_group() {
     let store: MakeEvent = |_| {
         let (topic, partition) = ("t".to_owned(), 0);
-        Event::StoreSourceOffsets("g".to_owned(), vec![(TopicPartition { topic, partition }, 5)])
+        let value = SourceOffsetValue {
+            offset: 5,
+            is_superseded: false,
+        };
+        Event::StoreSourceOffsets("g".to_owned(), vec![(TopicPartition { topic, partition }, value)])
     };
     let mut shell = shell_with_topic();
     for event in [commit, store] {
@@ -261,7 +265,7 @@ fn offsets_of_the_source_last_as_long_as_their_group() {
         shell.append_all();
     }
     shell.reload();
-    assert_eq!(shell.coordinator.source_offsets("g")[0].1, 5);
+    assert_eq!(shell.coordinator.source_offsets("g")[0].1.offset, 5);
     send(&mut shell, store);
     assert!(shell.in_flight.is_empty(), "nothing has changed");
     send(&mut shell, |request| {

@@ -12,6 +12,7 @@ mod change_controllers;
 mod client_quotas;
 mod create_partitions;
 mod create_topics;
+mod dead_letters;
 mod delegation_tokens;
 mod delete_topics;
 mod demote_broker;

@@ -48,6 +48,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the source of a promoted partition is checked for late records.
 const WATCH_INTERVAL: Duration = Duration::from_secs(30);
+/// While forwarded writes wait, a fetch may follow this many appends that are not replicated: one for each other batch
+/// that an idempotent producer has in flight.
+const APPENDS_AHEAD_MAX: usize = 4;
 
 /// The copy of one partition in one leadership.
 #[derive(Debug)]
@@ -67,8 +70,8 @@ pub struct MirrorCopy {
     /// No fetch was answered since the start or the last failure.
     is_probing: bool,
     shorter_since: Option<Mono>,
-    /// More is fetched once the high watermark has reached this offset.
-    awaited: Offset,
+    /// The log's ends before its last appends, the latest one first.
+    append_starts: [Offset; APPENDS_AHEAD_MAX],
     pause: Duration,
     resume_after: Mono,
     problem: Option<String>,
@@ -103,7 +106,7 @@ impl MirrorCopy {
             is_out_of_range: false,
             is_probing: true,
             shorter_since: None,
-            awaited: 0,
+            append_starts: [0; APPENDS_AHEAD_MAX],
             pause: PAUSE_MIN,
             resume_after: now,
             problem: None,
@@ -161,8 +164,15 @@ impl MirrorCopy {
     /// Whether clients' writes may depend on a fetch that [`next_fetch`](Self::next_fetch) does not allow yet, or on a
     /// quick reply. Fetches from the same broker should then not wait long.
     pub fn is_urgent(&self, now: Mono, log: &CopyPosition) -> bool {
-        let waits = self.is_starting(now) || (self.is_current(now) && log.high_watermark < self.awaited);
+        let waits = self.is_starting(now) || (self.is_current(now) && self.awaits_replicas(log));
         waits && self.forwarding.is_some() && self.follows_source() && self.problem.is_none()
+    }
+
+    /// Whether the next fetch waits for the disks and followers here.
+    fn awaits_replicas(&self, log: &CopyPosition) -> bool {
+        let [latest, .., earliest] = self.append_starts;
+        let writes_wait = (self.forwarding.as_ref()).is_some_and(|forwarding| !forwarding.is_moving(log.end));
+        log.high_watermark < if writes_wait { earliest } else { latest }
     }
 
     pub fn fetch_lane(&self, now: Mono) -> FetchLane {
@@ -175,7 +185,7 @@ impl MirrorCopy {
 
     /// The offset to fetch from `leader` now, if any.
     pub fn next_fetch(&self, now: Mono, log: &CopyPosition, leader: SourceLeader) -> Option<Offset> {
-        let waits = now < self.resume_after || log.high_watermark < self.awaited;
+        let waits = now < self.resume_after || self.awaits_replicas(log);
         // The missed records may have had its marker. It ends when its records are deleted here, too.
         let has_cut_transaction = self.resume_at > log.end && log.has_open_transaction;
         if !self.follows_source() || self.is_out_of_range || waits || has_cut_transaction {
@@ -236,7 +246,9 @@ impl MirrorCopy {
             self.compared_with = Some(fetched.leader);
         }
         if fetched.next_offset > log.end {
-            self.awaited = log.end;
+            self.append_starts.rotate_right(1);
+            let [latest, ..] = &mut self.append_starts;
+            *latest = log.end;
             effects.push(MirrorEffect::Append { from: log.end });
         }
         if fetched.next_offset >= fetched.extent.end {

@@ -5,6 +5,7 @@ mod admission;
 mod delivered_range;
 mod offsets;
 mod partition_role;
+mod resets;
 mod scope;
 mod share_start;
 #[cfg(test)]
@@ -12,10 +13,11 @@ mod tests;
 mod written;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use strom_types::{GroupSide, Mono, Offset};
 
-pub use admission::{GroupWait, SourceSilence};
+pub use admission::GroupWait;
 pub use delivered_range::DeliveredRange;
 pub use offsets::OffsetCopy;
 pub use partition_role::{PartitionRole, SourceCommit};
@@ -23,6 +25,11 @@ pub use scope::{GroupScope, GroupTopics, TopicRole};
 pub use share_start::ShareStart;
 use written::WrittenEnds;
 pub use written::{CopyDependency, CopyProgress, GroupWriter, SourceEnds};
+
+/// The handled offset of a partition in which the source has none.
+const NO_OFFSET: Offset = -1;
+/// The time for an operator who has deleted an empty group's offsets at the source to delete them here, too.
+const RESEND_AFTER: Duration = Duration::from_secs(600);
 
 /// How a mirror treats groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -107,6 +114,10 @@ pub struct GroupTracker<K> {
     uncopied: BTreeSet<K>,
     /// The offsets of this cluster that the source does not need again.
     sent: BTreeMap<K, Offset>,
+    /// Since when the source lacks some of them.
+    missing_since: Option<Mono>,
+    /// The source's offsets that are older than an anonymous commit here.
+    superseded: BTreeMap<K, Offset>,
     /// When all copies were last written here.
     refreshed_at: Option<Mono>,
     /// The ranges of a share group that were last written here.
@@ -124,6 +135,8 @@ impl<K> Default for GroupTracker<K> {
             source: None,
             uncopied: BTreeSet::new(),
             sent: BTreeMap::new(),
+            missing_since: None,
+            superseded: BTreeMap::new(),
             refreshed_at: None,
             ranges: BTreeMap::new(),
             is_displaced: false,
@@ -134,16 +147,24 @@ impl<K> Default for GroupTracker<K> {
 
 impl<K: Ord + Clone> GroupTracker<K> {
     /// The offsets at the source whose changes have been handled, for the group's coordinator to store.
-    pub fn handled_offsets(&self) -> impl Iterator<Item = (&K, &Offset)> {
-        self.source.iter().flatten()
+    /// Each has a flag that is set if it is [superseded](Self::supersede).
+    pub fn handled_offsets(&self) -> BTreeMap<K, (Offset, bool)> {
+        let handled = self.source.iter().flatten().chain(&self.superseded);
+        handled
+            .map(|(key, offset)| (key.clone(), (*offset, self.superseded.contains_key(key))))
+            .collect()
     }
 
     /// Continues with the [`handled_offsets`](Self::handled_offsets) of an earlier coordinator.
-    pub fn restore(&mut self, handled: BTreeMap<K, Offset>) {
+    pub fn restore(&mut self, handled: BTreeMap<K, (Offset, bool)>) {
         if self.source.is_none() && !handled.is_empty() {
             // Its last copy may have stayed behind them.
             self.uncopied = handled.keys().cloned().collect();
-            self.source = Some(handled);
+            for (key, (offset, is_superseded)) in handled {
+                self.superseded
+                    .extend(is_superseded.then(|| (key.clone(), offset)));
+                self.source.get_or_insert_default().insert(key, offset);
+            }
         }
     }
 
@@ -166,6 +187,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
             None if was_followed && source.has_had_members => Presence::GoneSince(now),
             None => Presence::Never,
         });
+        self.expire_superseded(facts);
         self.is_displaced &= source.members > 0;
         let written = self.written.take().filter(|_| here.side != GroupSide::Here);
         self.written = written.and_then(|written| written.observe(now, facts));
@@ -194,10 +216,31 @@ impl<K: Ord + Clone> GroupTracker<K> {
             }
             self.overtaken_at = self.overtaken_at.filter(|_| source.members > 0);
         }
-        // Offsets that have expired at the source are sent again.
-        self.sent.retain(|key, _| source.offsets.contains_key(key));
+        self.resend_missing(now, facts);
         self.record_source(&source.offsets);
+        // A later coordinator must recognize the group's first commit at the source as new.
+        let only_here = here
+            .offsets
+            .keys()
+            .filter(|key| !source.offsets.contains_key(*key));
+        self.source
+            .get_or_insert_default()
+            .extend(only_here.map(|key| (key.clone(), NO_OFFSET)));
         GroupStep::Keep
+    }
+
+    /// Offsets that have expired at the source are sent again.
+    fn resend_missing(&mut self, now: Mono, facts: &GroupFacts<K>) {
+        let source = &facts.source.offsets;
+        let since = self.missing_since.unwrap_or(now);
+        if facts.here.has_members || now.since(since) >= RESEND_AFTER {
+            self.sent.retain(|key, _| source.contains_key(key));
+        }
+        self.missing_since = self
+            .sent
+            .keys()
+            .any(|key| !source.contains_key(key))
+            .then_some(since);
     }
 
     /// Whether the group has run at the source, and no member here has shown up since.

@@ -4,7 +4,9 @@
 mod copy;
 mod groups;
 mod identity;
+mod late_records;
 mod partition;
+mod recopy;
 mod reverse_pipeline;
 mod rules;
 mod source_checks;
@@ -20,10 +22,12 @@ pub use copy::{
 pub use groups::{
     CopyDependency, CopyProgress, DeliveredRange, GroupAtSource, GroupFacts, GroupHere, GroupMode,
     GroupScope, GroupStep, GroupTopics, GroupTracker, GroupWait, GroupWriter, OffsetCopy, PartitionRole,
-    ShareStart, SourceCommit, SourceEnds, SourceSilence, TopicRole,
+    ShareStart, SourceCommit, SourceEnds, TopicRole,
 };
 pub use identity::BatchIdentity;
+pub use late_records::{AnnouncedBatch, LateCheckpoint, LateObstacle, LatePolicy, LocalWrites, SourceWriter};
 pub use partition::{MirroredPartition, PartitionGoal};
+pub use recopy::RecopyRule;
 pub use reverse_pipeline::{ReversePipeline, ReverseStep, SourceHistory};
 pub use rules::Rules as MirrorRules;
 pub use source_checks::SourceChecks;

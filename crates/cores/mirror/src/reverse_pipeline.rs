@@ -3,6 +3,7 @@
 //! If the source refused one step of a pipeline and accepted a later one, that one would get a wrong offset. So a batch
 //! that it may refuse is followed only by the next batches of the same producer, whose sequences then fail, too.
 
+mod offset_stamp;
 #[cfg(test)]
 mod tests;
 

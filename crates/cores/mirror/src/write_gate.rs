@@ -41,6 +41,8 @@ pub enum WriteAdmission {
 #[derive(Debug)]
 pub struct WriteGate<W, A> {
     role: MirrorRole,
+    /// The records after the promotion are copied back.
+    copies_back: bool,
     last_id: ForwardId,
     /// Only while this replica leads a partition of a mirror that forwards writes.
     leadership: Option<Box<GateLeadership<W, A>>>,
@@ -57,8 +59,8 @@ struct GateLeadership<W, A> {
     is_held: bool,
     /// The source is known to have the records of a promoted partition before this offset.
     copied_back_end: Offset,
-    /// A reverse copy still needs the later ones.
-    copies_back: bool,
+    /// The disk of a replica is full.
+    lacks_room: bool,
     has_refused_transaction: bool,
 }
 
@@ -89,6 +91,7 @@ impl<W, A> Default for WriteGate<W, A> {
     fn default() -> Self {
         WriteGate {
             role: MirrorRole::None,
+            copies_back: false,
             last_id: ForwardId::default(),
             leadership: None,
             refused: Vec::new(),
@@ -114,17 +117,25 @@ impl<W, A: Copy> WriteGate<W, A> {
         }
     }
 
-    /// Sets whether this leadership has a reverse copy.
-    pub fn set_copies_back(&mut self, leader_epoch: LeaderEpoch, copies_back: bool) {
+    /// Sets whether the partition has a reverse copy once it is promoted. Call this before it can lead.
+    pub fn set_copies_back(&mut self, copies_back: bool) {
+        self.copies_back = copies_back;
+    }
+
+    /// Sets whether the disk of any replica is full. Followers delete only what their leader does.
+    pub fn set_lacks_room(&mut self, leader_epoch: LeaderEpoch, lacks_room: bool) {
         if let Some(led) = self.led(leader_epoch) {
-            led.copies_back = copies_back;
+            led.lacks_room = lacks_room;
         }
     }
 
-    /// The first offset that a reverse copy may still have to read. `None` if there is no reverse copy.
-    pub fn reverse_start(&self) -> Option<Offset> {
-        let copies_back = self.leadership.as_ref().is_some_and(|led| led.copies_back);
-        copies_back.then(|| self.shared_end())
+    /// The first offset that a leader keeps for its reverse copy. The live cluster comes first, so a full disk ends that.
+    pub fn kept_from(&self) -> Offset {
+        let lacks_room = self.leadership.as_ref().is_some_and(|led| led.lacks_room);
+        match self.copies_back && !lacks_room {
+            true => self.shared_end(),
+            false => Offset::MAX,
+        }
     }
 
     /// Whether a transactional write had to wait for the promotion since the last call. Its client retries silently.
@@ -179,7 +190,7 @@ impl<W, A: Copy> WriteGate<W, A> {
             uncopied: Vec::new(),
             is_held: false,
             copied_back_end: 0,
-            copies_back: false,
+            lacks_room: false,
             has_refused_transaction: false,
         };
         if let Some(mut earlier) = self.leadership.replace(Box::new(new)) {
@@ -192,7 +203,6 @@ impl<W, A: Copy> WriteGate<W, A> {
     pub fn close(&mut self, leader_epoch: LeaderEpoch) {
         if let Some(led) = self.leadership.as_mut().filter(|led| led.epoch == leader_epoch) {
             led.refuse_all();
-            led.copies_back = false;
             self.refused.append(&mut led.queue.refused);
             self.leadership.take_if(|led| !led.is_held);
         }

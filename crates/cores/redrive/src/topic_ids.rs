@@ -1,9 +1,7 @@
 //! Recognizes a topic that a mirror has copied, although the copy has another id.
 
+use strom_config::split_topic_ids;
 use uuid::Uuid;
-
-/// Longer lists are cut. A topic gets one more id with each move.
-const FORMER_IDS_MAX: usize = 100;
 
 /// The id of a topic, and those that its records had in other clusters (`strom.former.topic.ids`).
 ///
@@ -26,10 +24,10 @@ pub(crate) enum TopicRelation {
 impl TopicIds {
     /// `former` is a list with commas. Invalid entries are left out.
     pub fn new(current: Uuid, former: &str) -> Self {
-        let former = former.split(',').take(FORMER_IDS_MAX);
+        let former = split_topic_ids(former);
         TopicIds {
             current,
-            former: former.filter_map(|id| Uuid::try_parse(id.trim()).ok()).collect(),
+            former: former.filter_map(|id| Uuid::try_parse(id).ok()).collect(),
         }
     }
 

@@ -19,6 +19,8 @@ pub struct LeaderTime {
     /// For new deadlines. It is later than `wall` if this broker's clock is slow.
     pub timestamp: WallMs,
     pub hold: ExpiryHold,
+    /// The records from this offset on do not expire, because a mirror has not copied them back yet.
+    pub kept_from: Offset,
     /// The latest time at which this broker is known to have led the partition in this leader epoch. `Mono(0)` = not
     /// known yet.
     ///

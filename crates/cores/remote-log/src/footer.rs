@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use strom_proto::v1;
 use strom_types::{LeaderEpoch, Offset, ProducerId};
+use uuid::Uuid;
 
 use crate::epochs;
 use crate::frame::{FOOTER, FormatError};
@@ -20,6 +21,11 @@ pub struct SegmentFooter {
     pub producers: Option<Bytes>,
     /// The offset after the object's records. `None` in objects of feature level 8.
     pub end_offset: Option<Offset>,
+    /// The UUID in the object's name, which identifies it even without a manifest. `None` in objects of releases before 0.5.
+    pub uuid: Option<Uuid>,
+    /// CRC-32C of the headers of all batches. Each header has the CRC of its records, so this covers every byte before the
+    /// footer. `None` in objects of releases before 0.5.
+    pub batches_crc: Option<u32>,
 }
 
 /// A record batch in a segment.
@@ -59,11 +65,14 @@ impl SegmentFooter {
             leader_epochs: epochs::to_proto(&self.leader_epochs),
             producers: self.producers.clone(),
             end_offset: self.end_offset.unwrap_or(0),
+            uuid: self
+                .uuid
+                .map_or_else(Bytes::new, |uuid| Bytes::copy_from_slice(uuid.as_bytes())),
+            batches_crc: self.batches_crc,
         })
     }
 
-    /// Reads the bytes of a segment's [`footer_range`](crate::RemoteSegment::footer_range).
-    pub fn decode(bytes: &Bytes) -> Result<SegmentFooter, FormatError> {
+    pub(crate) fn decode(bytes: &Bytes) -> Result<SegmentFooter, FormatError> {
         let message: v1::RemoteSegmentFooter = FOOTER.decode(bytes)?;
         let index = message.index.iter().map(|entry| IndexEntry {
             base_offset: entry.base_offset,
@@ -82,6 +91,8 @@ impl SegmentFooter {
                 .ok_or(FormatError::Damaged("the leader epochs are out of order"))?,
             producers: message.producers,
             end_offset: (message.end_offset > 0).then_some(message.end_offset),
+            uuid: Uuid::from_slice(&message.uuid).ok(),
+            batches_crc: message.batches_crc,
         };
         let ascends = footer.index.is_sorted_by(|a, b| {
             a.base_offset < b.base_offset

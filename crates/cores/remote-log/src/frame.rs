@@ -10,7 +10,7 @@ use bytes::{Buf, BufMut, Bytes};
 use prost::Message;
 use thiserror::Error;
 
-/// No valid manifest is larger. One with a million segments has about 75 MB.
+/// No valid manifest is larger. One with a million segments has about 80 MB.
 pub const MANIFEST_BYTES_MAX: u64 = 128 << 20;
 /// No valid footer is larger. The producer snapshot of a log with 100,000 producers has about 17 MB.
 pub const FOOTER_BYTES_MAX: u64 = 64 << 20;
@@ -26,6 +26,8 @@ const FIELDS_MAX: usize = 2_000_000;
 pub enum FormatError {
     #[error("this is not a {0}")]
     OtherObject(&'static str),
+    #[error("it belongs to another segment")]
+    OtherSegment,
     #[error(
         "format {version} was written by a newer version of Strom. This version reads formats up to {VERSION}"
     )]

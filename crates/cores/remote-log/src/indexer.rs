@@ -1,7 +1,7 @@
 //! Checks and indexes the records of a segment while they are uploaded.
 
 use bytes::Bytes;
-use strom_records::{Batch, BatchIter, CrcError, HeaderError, NO_TIMESTAMP};
+use strom_records::{Batch, BatchIter, CrcError, HEADER_LEN, HeaderError, NO_TIMESTAMP};
 use strom_types::{LeaderEpoch, Offset};
 use thiserror::Error;
 
@@ -55,6 +55,7 @@ pub struct SegmentIndexer {
     position: u64,
     newest_ms: i64,
     has_gaps: bool,
+    batches_crc: u32,
     footer: SegmentFooter,
 }
 
@@ -66,6 +67,7 @@ impl SegmentIndexer {
             position: 0,
             newest_ms: NO_TIMESTAMP,
             has_gaps: false,
+            batches_crc: 0,
             footer: SegmentFooter::default(),
         }
     }
@@ -120,6 +122,8 @@ impl SegmentIndexer {
             });
         }
         self.has_gaps |= offset > self.next_offset || header.record_count <= header.last_offset_delta;
+        let header_bytes = batch.bytes.get(..HEADER_LEN).unwrap_or_default();
+        self.batches_crc = crc32c::crc32c_append(self.batches_crc, header_bytes);
         self.next_offset = header.next_offset();
         self.position += batch.bytes.len() as u64;
         self.newest_ms = self.newest_ms.max(header.max_timestamp);
@@ -142,8 +146,12 @@ impl SegmentIndexer {
         Ok(())
     }
 
-    /// Whether the records so far can be all those of `segment`. The object of another segment has valid CRCs, too.
+    /// Whether the records so far are all those of `segment`. The object of another segment has valid CRCs, too.
     pub fn matches(&self, segment: &RemoteSegment) -> bool {
+        if let Some(crc) = segment.batches_crc {
+            return crc == self.batches_crc;
+        }
+        // Releases before 0.5 have recorded nothing else.
         let has_offsets = segment.has_gaps || self.next_offset >= segment.end_offset;
         has_offsets && [NO_TIMESTAMP, segment.newest_ms].contains(&self.newest_ms)
     }
@@ -159,6 +167,8 @@ impl SegmentIndexer {
             aborted: state.aborted,
             producers: state.producers,
             end_offset: Some(self.upload.end_offset),
+            uuid: Some(self.upload.id.uuid),
+            batches_crc: Some(self.batches_crc),
             ..self.footer
         };
         let encoded = Bytes::from(footer.encode());
@@ -173,6 +183,7 @@ impl SegmentIndexer {
             object_len: self.position + bytes,
             newest_ms: self.newest_ms,
             has_gaps: self.has_gaps || self.next_offset < self.upload.end_offset,
+            batches_crc: footer.batches_crc,
         };
         let leader_epochs = footer.leader_epochs;
         Ok((

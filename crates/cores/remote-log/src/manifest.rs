@@ -259,6 +259,7 @@ mod tests {
             object_len: 1_000,
             newest_ms: 1_700_000_000_000,
             has_gaps: false,
+            batches_crc: None,
         });
         Manifest {
             partition: TopicIdPartition::new(TopicId(Uuid::from_u128(7)), 2),

@@ -148,6 +148,7 @@ pub(crate) fn uploaded(upload: Upload, records: &[Record]) -> UploadedSegment {
             object_len: records_len + 5,
             newest_ms: records.last().expect("no upload is empty").written_ms,
             has_gaps: records.iter().any(|record| record.value == NO_RECORD),
+            batches_crc: None,
         },
         leader_epochs: epochs_of(upload.id.base_offset, records),
     }

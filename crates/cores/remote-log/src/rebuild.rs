@@ -203,7 +203,8 @@ impl SegmentTail {
         self.footer.position(Offset::MAX).min(self.records_len)..self.records_len
     }
 
-    /// What the upload has returned. `None` if the [last batches](Self::last_batches) are damaged.
+    /// What the upload has returned. `None` if the [last batches](Self::last_batches) are damaged, or if the object
+    /// was uploaded as another segment.
     pub fn into_segment(
         self,
         id: SegmentId,
@@ -227,8 +228,10 @@ impl SegmentTail {
             },
             // Only all batches would show that there are none.
             has_gaps: true,
+            batches_crc: self.footer.batches_crc,
         };
-        (segment.end_offset > id.base_offset).then_some(UploadedSegment {
+        let is_valid = segment.end_offset > id.base_offset && segment.has_footer(&self.footer);
+        is_valid.then_some(UploadedSegment {
             segment,
             leader_epochs: self.footer.leader_epochs,
         })

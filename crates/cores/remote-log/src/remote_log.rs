@@ -226,8 +226,9 @@ impl RemoteLog {
         }
         let manifest = self.part.manifest();
         let total_bytes = self.part.records_bytes() + self.local.only_local_bytes(manifest.end());
+        let released = (manifest.segments).partition_point(|segment| segment.end_offset <= at.kept_from);
         if let Some(start) = new_log_start(
-            &manifest.segments,
+            manifest.segments.get(..released).unwrap_or_default(),
             total_bytes,
             &self.config,
             self.expiry_time(at),
@@ -257,6 +258,8 @@ impl RemoteLog {
                 .as_ref()
                 .is_some_and(|repair| repair.is_unconfirmed(at))
             || self.unrecorded().is_some();
+        let newest = self.part.manifest().segments.last();
+        let is_held = at.hold == ExpiryHold::All || newest.is_some_and(|last| last.end_offset > at.kept_from);
         let deadlines = [
             self.read.retry_at(),
             self.upload.retry_at(),
@@ -269,7 +272,7 @@ impl RemoteLog {
                 .map(|left| at.now + left.min(EXPIRATION_CHECK_MAX)),
             self.cleanup_at,
             waits_for_confirmation.then(|| at.now + CONFIRM_INTERVAL),
-            (at.hold == ExpiryHold::All).then(|| at.now + HOLD_CHECK_INTERVAL),
+            is_held.then(|| at.now + HOLD_CHECK_INTERVAL),
         ];
         // What was due before this step has begun, or waits for an event.
         deadlines.into_iter().flatten().filter(|due| *due > at.now).min()
@@ -281,7 +284,9 @@ impl RemoteLog {
             .config
             .retention_ms
             .filter(|_| self.config.mode != RemoteMode::BackedUp);
-        let expiration = oldest.zip(retention_ms);
+        let expiration = oldest
+            .filter(|oldest| oldest.end_offset <= at.kept_from)
+            .zip(retention_ms);
         let expiration = expiration.map(|(oldest, kept_ms)| oldest.newest_ms.saturating_add(kept_ms));
         let retired = self.part.manifest().retired.iter();
         let diverged = retired.filter_map(|retired| retired.diverged_until(&self.config));

@@ -58,6 +58,7 @@ mod tests {
             object_len: size + 50,
             newest_ms: NOW - age,
             has_gaps: false,
+            batches_crc: None,
         });
         segments.collect()
     }

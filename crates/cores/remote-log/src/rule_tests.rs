@@ -78,6 +78,7 @@ fn segment(base_offset: Offset, end_offset: Offset) -> RemoteSegment {
         object_len: 110,
         newest_ms: NOW_MS,
         has_gaps: false,
+        batches_crc: None,
     }
 }
 
@@ -120,6 +121,7 @@ impl Bench {
             log: RemoteLog::new(leadership, config(mode), local),
             at: LeaderTime {
                 hold: strom_types::ExpiryHold::None,
+                kept_from: Offset::MAX,
                 now: Mono(1),
                 wall: WallMs(NOW_MS),
                 timestamp: WallMs(NOW_MS),
@@ -183,6 +185,7 @@ fn uploaded(upload: &Upload) -> Event {
             object_len: 110,
             newest_ms: NOW_MS,
             has_gaps: false,
+            batches_crc: None,
         },
         leader_epochs: vec![(LeaderEpoch(2), upload.id.base_offset)],
     })

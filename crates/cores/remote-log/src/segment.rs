@@ -2,12 +2,14 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
 use strom_proto::v1;
 use strom_types::{LeaderEpoch, MetadataOffset, Offset, WallMs};
 use uuid::Uuid;
 
 use crate::config::Config;
 use crate::epochs;
+use crate::footer::SegmentFooter;
 use crate::frame::{FOOTER_BYTES_MAX, FormatError};
 use crate::names::SegmentId;
 
@@ -16,7 +18,7 @@ use crate::names::SegmentId;
 const DIVERGED_INTERVALS: u32 = 7;
 
 /// A segment that a manifest names. Its object contains record batches as they are on the disks, and then the
-/// [`SegmentFooter`](crate::SegmentFooter).
+/// [`SegmentFooter`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RemoteSegment {
     pub id: SegmentId,
@@ -31,6 +33,8 @@ pub struct RemoteSegment {
     pub newest_ms: i64,
     /// Compaction has removed some records.
     pub has_gaps: bool,
+    /// As in the object's footer. `None` if a release before 0.5 has written the object, or a manifest since.
+    pub batches_crc: Option<u32>,
 }
 
 impl RemoteSegment {
@@ -41,6 +45,20 @@ impl RemoteSegment {
             true => Ok(self.records_len..self.object_len),
             false => Err(FormatError::TooLarge { bytes, max }),
         }
+    }
+
+    /// Reads the bytes of the [`footer_range`](Self::footer_range). Fails if they are not from this segment's upload.
+    pub fn decode_footer(&self, bytes: &Bytes) -> Result<SegmentFooter, FormatError> {
+        let footer = SegmentFooter::decode(bytes)?;
+        match self.has_footer(&footer) {
+            true => Ok(footer),
+            false => Err(FormatError::OtherSegment),
+        }
+    }
+
+    pub(crate) fn has_footer(&self, footer: &SegmentFooter) -> bool {
+        footer.uuid.is_none_or(|uuid| uuid == self.id.uuid)
+            && self.batches_crc.is_none_or(|crc| footer.batches_crc == Some(crc))
     }
 
     pub(crate) fn to_proto(self) -> v1::RemoteSegment {
@@ -55,6 +73,7 @@ impl RemoteSegment {
             object_len: self.object_len,
             newest_ms: self.newest_ms,
             has_gaps: self.has_gaps,
+            batches_crc: self.batches_crc,
         }
     }
 
@@ -75,6 +94,7 @@ impl RemoteSegment {
             object_len: segment.object_len,
             newest_ms: segment.newest_ms,
             has_gaps: segment.has_gaps,
+            batches_crc: segment.batches_crc,
         })
     }
 }

@@ -168,6 +168,11 @@ impl IdCounter {
         self.highest.get(context)
     }
 
+    /// Whether the id is among the next ones that this counter gives out.
+    pub(crate) fn is_upcoming(&self, context: &Context, id: i32) -> bool {
+        (1..=SKIPPED_IDS).contains(&id.saturating_sub(self.highest(context)))
+    }
+
     pub(crate) fn highest_ids(&self) -> &HighestIds {
         &self.highest
     }

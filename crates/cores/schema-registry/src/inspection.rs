@@ -6,7 +6,7 @@ use std::fmt;
 use uuid::Uuid;
 
 use crate::registry::Registry;
-use crate::subject::Subject;
+use crate::subject::{Context, Subject};
 use crate::versions::ContextId;
 
 /// A version of a subject, with its id.
@@ -47,6 +47,21 @@ impl Registry {
             version: version.version,
             guid: self.versions.guid(version),
         })
+    }
+
+    /// The versions whose ids mean other schemas in `source`, or will once it has registered more. A consumer that uses
+    /// this registry would decode records of the source with them.
+    pub fn ambiguous_ids(&self, source: &Registry) -> Vec<VersionId> {
+        let is_ambiguous = |own: &VersionId| {
+            let context = Context::parse(&own.context);
+            let mut others = source.versions.of_id(&(context.clone(), own.id)).peekable();
+            if others.peek().is_some() {
+                return others.all(|other| source.versions.guid(other) != own.guid);
+            }
+            (context.is_default() || source.contexts.contains(&context))
+                && source.ids.is_upcoming(&context, own.id)
+        };
+        self.ids().filter(is_ambiguous).collect()
     }
 
     pub fn conflicting_ids(&self) -> Vec<IdConflict> {

@@ -88,7 +88,7 @@ impl SharePartition {
             delivery_limit_reached: 0,
             has_old_locks: false,
         };
-        if state.start_offset != Some(start) {
+        if state.start_offset != Some(start) || state.dead_letters_from(log.end) > 0 {
             partition.writes.changed();
         }
         partition.copy_dead_letters(&[(start, log.end)], effects);

@@ -17,6 +17,17 @@ pub struct PartitionState {
 }
 
 impl PartitionState {
+    /// Number of records from `offset` on that wait for their dead letters. They get none if the log ends there.
+    pub fn dead_letters_from(&self, offset: Offset) -> usize {
+        let waiting = self
+            .batches
+            .iter()
+            .filter(|batch| batch.delivery_state == DeliveryState::Archiving);
+        waiting
+            .map(|batch| (batch.first_offset.max(offset)..=batch.last_offset).count())
+            .sum()
+    }
+
     /// Adds a batch at the end.
     pub(crate) fn push(&mut self, batch: StateBatch) {
         if batch.is_new() {

@@ -910,3 +910,25 @@ fn a_held_record_gets_its_dead_letter_after_it_was_deleted() {
         .dead_letters_done(group.now, 1, 1, &mut group.effects);
     assert_eq!(group.partition.progress().start_offset, 50);
 }
+
+#[test]
+fn dead_letters_beyond_the_end_of_the_log_are_counted_once() {
+    let stored = PartitionState {
+        batches: vec![
+            batch(998, 1_002, DeliveryState::Archiving, 1),
+            batch(1_003, 1_009, DeliveryState::Acknowledged, 1),
+        ],
+        ..PartitionState::default()
+    };
+    assert_eq!(stored.dead_letters_from(1_000), 3);
+    let config = Config {
+        dead_letters_enabled: true,
+        ..Config::default()
+    };
+    let mut fixture = Fixture::load(config, 998, stored.batches);
+    let written = fixture.partition.begin_write().expect("a changed state");
+    assert_eq!(
+        (written.dead_letters_from(0), written.dead_letters_from(1_000)),
+        (2, 0)
+    );
+}

@@ -23,7 +23,7 @@ pub use completeness::{
     unfinished_copies,
 };
 pub use error::BackupError;
-pub use footer::read_footer;
+pub use footer::{read_footer, refuse_other_segment};
 pub use partition_log::PartitionLog;
 pub use partition_logs::{PartitionLogs, read_index};
 pub use piece_reader::StoredRecords;

@@ -9,7 +9,7 @@ use strom_backup::{
     CopyFolder, FullLogUploadId, LogPiece, PartitionEnd, PieceObject, RestorePoint, StoredSection,
     assemble_existing,
 };
-use strom_object_store::{Error as StoreError, ObjectStore};
+use strom_object_store::{Error as StoreError, ObjectInfo, ObjectStore};
 use strom_remote_log::{
     MANIFEST_BYTES_MAX, Manifest, ManifestId, ObjectId, PartitionFolder, RemoteSegment, SegmentId,
 };
@@ -17,7 +17,7 @@ use strom_types::{Offset, TopicIdPartition};
 
 use crate::backup::Backup;
 use crate::error::BackupError;
-use crate::partition_logs::{PartitionLogs, REQUESTS_MAX};
+use crate::partition_logs::{PartitionLogs, REQUESTS_MAX, read_index};
 
 /// If the newest manifest is damaged, the one before it is used.
 const MANIFESTS_TRIED: usize = 2;
@@ -116,7 +116,9 @@ impl PartitionLogs {
             true => None,
             false => objects.newest_manifest(store, &folder, &mut damaged).await?,
         };
-        let existing = objects.without_missing_copy(&end);
+        let existing = objects
+            .without_missing_copy(&self.backup, partition, &end)
+            .await?;
         let log = assemble_existing(self.index(), &existing, manifest.as_ref(), sections);
         let section_offsets = sections.iter().map(|StoredSection { object, section }| {
             let place = (*object, section.position, section.length);
@@ -206,7 +208,7 @@ struct StoredObjects {
     /// With their sizes.
     segments: BTreeMap<SegmentId, u64>,
     manifests: BTreeSet<ManifestId>,
-    copies: BTreeMap<FullLogUploadId, u64>,
+    copies: BTreeMap<FullLogUploadId, ObjectInfo>,
 }
 
 impl StoredObjects {
@@ -221,7 +223,7 @@ impl StoredObjects {
                     Some(ObjectId::Manifest(id)) => drop(objects.manifests.insert(id)),
                     None => {
                         let copy = copy_folder.parse(&object.name);
-                        objects.copies.extend(copy.map(|id| (id, object.bytes)));
+                        objects.copies.extend(copy.map(|id| (id, object)));
                     }
                 }
             }
@@ -256,16 +258,33 @@ impl StoredObjects {
         Ok(None)
     }
 
-    fn without_missing_copy(&self, end: &PartitionEnd) -> PartitionEnd {
-        let exists = end.copy.is_some_and(|copy| {
-            self.copies
+    /// A copy also counts as missing if the index at its end describes other records.
+    async fn without_missing_copy(
+        &self,
+        backup: &Backup,
+        partition: TopicIdPartition,
+        end: &PartitionEnd,
+    ) -> Result<PartitionEnd, BackupError> {
+        let mut existing = end.clone();
+        if let Some(copy) = existing.copy.take()
+            && let Some(object) = self
+                .copies
                 .get(&copy.id)
-                .is_some_and(|bytes| *bytes >= copy.bytes)
-        });
-        PartitionEnd {
-            copy: end.copy.filter(|_| exists),
-            ..end.clone()
+                .filter(|object| object.bytes >= copy.bytes)
+        {
+            let expected = (partition, copy.id.end_offset, copy.bytes);
+            let is_other = match read_index(backup, object).await {
+                Ok(index) => index
+                    .sections
+                    .iter()
+                    .any(|one| (one.partition, one.end_offset, one.length) != expected),
+                // A restore needs only the records, and their reader reports its own errors.
+                Err(error) if error.is_unreadable() => false,
+                Err(error) => return Err(error),
+            };
+            existing.copy = (!is_other).then_some(copy);
         }
+        Ok(existing)
     }
 }
 

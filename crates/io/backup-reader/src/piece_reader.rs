@@ -6,11 +6,14 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
+use strom_backup::{LogPiece, PieceObject};
 use strom_object_store::{Error as StoreError, ObjectStore};
 use strom_records::{BatchHeader, BatchIter};
+use strom_remote_log::RemoteSegment;
 use strom_types::Offset;
 
 use crate::error::BackupError;
+use crate::footer::refuse_other_segment;
 use crate::partition_log::StoredPiece;
 
 /// Bytes that one request reads. With 2 MiB, SeaweedFS needs nearly twice the CPU time. More than this saves little.
@@ -149,11 +152,18 @@ impl PieceReader {
                     let end = ahead.position.saturating_add(READ_BYTES).min(piece.length);
                     let range = (piece.position + ahead.position)..(piece.position + end);
                     let (store, name) = (self.store.clone(), name.clone());
-                    (async move { store.get_range(&name, range).await }.boxed(), end)
+                    let unchecked = unchecked_segment(piece, ahead.position);
+                    let request = async move {
+                        if let Some(segment) = unchecked {
+                            refuse_other_segment(&store, &name, &segment).await?;
+                        }
+                        store.get_range(&name, range).await
+                    };
+                    (request.boxed(), end)
                 }
             };
             ahead.requests.push_back(request);
-            ahead.bytes += end - ahead.position;
+            ahead.bytes += end - ahead.position + footer_bytes(piece, ahead.position);
             (ahead.piece, ahead.position) = match end < piece.length {
                 true => (ahead.piece, end),
                 false => (ahead.piece + 1, 0),
@@ -173,7 +183,8 @@ impl PieceReader {
             false => Bytes::from([self.incomplete.as_ref(), bytes.as_ref()].concat()),
         };
         let selection = self.select(stored, &bytes, remaining)?;
-        self.ahead.bytes = self.ahead.bytes.saturating_sub(received);
+        let requested = received + footer_bytes(&stored.piece, self.position);
+        self.ahead.bytes = self.ahead.bytes.saturating_sub(requested);
         if let Some(records) = &selection.records {
             self.next_offset = records.next_offset;
         }
@@ -251,6 +262,20 @@ impl PieceReader {
     }
 }
 
+/// The first request for a segment also checks its footer.
+fn unchecked_segment(piece: &LogPiece, position: u64) -> Option<RemoteSegment> {
+    match piece.object {
+        PieceObject::Segment(segment) if position == 0 => Some(segment),
+        _ => None,
+    }
+}
+
+/// What the request at this position reads besides records.
+fn footer_bytes(piece: &LogPiece, position: u64) -> u64 {
+    let range = unchecked_segment(piece, position).and_then(|segment| segment.footer_range().ok());
+    range.map_or(0, |range| range.end.saturating_sub(range.start))
+}
+
 /// Whether the rest of a batch can be among the `remaining` bytes.
 fn can_be_completed(beginning: &Bytes, remaining: u64) -> bool {
     match BatchHeader::parse(beginning).map(|header| header.total_len()) {
@@ -261,7 +286,7 @@ fn can_be_completed(beginning: &Bytes, remaining: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use strom_backup::{IncrementsId, LogPiece, PieceObject};
+    use strom_backup::IncrementsId;
     use strom_types::{BrokerId, MetadataOffset};
     use uuid::Uuid;
 

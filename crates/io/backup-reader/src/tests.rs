@@ -2,6 +2,7 @@
 
 mod archives;
 mod changes;
+mod other_objects;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};

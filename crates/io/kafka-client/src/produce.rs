@@ -4,4 +4,5 @@ pub mod partitioner;
 pub mod producer;
 mod replies;
 mod sender;
+pub mod single_batch;
 pub mod transactional_producer;

@@ -7,6 +7,11 @@
 //! Recovery treats a bad batch as a torn tail only above the log's mark. The write-ahead log is replayed before that.
 //! Before a truncation or the removal of a log makes a mark wrong, the mark is lowered durably. So a mark without a
 //! log's directory shows that the directory was lost.
+//!
+//! By the same rules, the file has the first batch of the segment with each mark. That segment has no seal yet, so only
+//! this distinguishes it from the segment of another log.
+
+mod slot;
 
 use std::collections::HashMap;
 use std::io;
@@ -14,17 +19,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use strom_locks::Mutex;
-use strom_types::{Offset, TopicId, TopicIdPartition};
+use strom_types::{Offset, TopicIdPartition};
 
+pub(crate) use self::slot::FirstBatch;
+use self::slot::{SLOT_BYTES, Slot, SlotKey};
 use crate::error::{LogError, is_disk_full};
 use crate::storage::{Storage, StorageFile, read_file, write_all_at};
 
 pub(crate) const FILE: &str = "flushed-ends";
 const FILE_BYTES_MAX: u64 = 1 << 30;
-/// Topic id, partition, offset, and the CRC-32C of these. The size is a power of two, so that no slot spans two
-/// sectors.
-const SLOT_BYTES: usize = 32;
-const EMPTY: [u8; SLOT_BYTES] = [0; SLOT_BYTES];
 /// Dirty slots that are closer together than this are written at once.
 const GAP_SLOTS: usize = 32;
 
@@ -36,7 +39,7 @@ pub(crate) struct DurableOffsetMarks {
 struct Table {
     file: Arc<dyn StorageFile>,
     slots: Vec<Slot>,
-    of: HashMap<TopicIdPartition, usize>,
+    of: HashMap<SlotKey, usize>,
     /// Slots that have not been written yet.
     dirty: Vec<usize>,
     /// Empty slots that the disk may still have. They cannot be used for another log yet.
@@ -45,17 +48,12 @@ struct Table {
     warned: bool,
 }
 
-#[derive(Clone, Copy, Default)]
-struct Slot {
-    id: Option<TopicIdPartition>,
-    end: Offset,
-    free: bool,
-}
-
 /// The offset up to which a log is fsynced, according to the bytes of this file.
 pub(crate) fn end_in(bytes: &[u8], id: TopicIdPartition) -> Option<Offset> {
     let mut slots = bytes.chunks(SLOT_BYTES).filter_map(Slot::decode);
-    slots.find(|slot| slot.id == Some(id)).map(|slot| slot.end)
+    slots
+        .find(|slot| slot.key == Some(SlotKey::End(id)))
+        .map(|slot| slot.value)
 }
 
 /// Records what a replay of the write-ahead log has written to the segments. The caller syncs.
@@ -91,8 +89,8 @@ impl DurableOffsetMarks {
             let at = table.slots.len();
             let slot = Slot::decode(bytes).unwrap_or_default();
             table.slots.push(slot);
-            if let Some(id) = slot.id.filter(|id| !table.of.contains_key(id)) {
-                table.of.insert(id, at);
+            if let Some(key) = slot.key.filter(|key| !table.of.contains_key(key)) {
+                table.of.insert(key, at);
             } else {
                 table.empty(at);
             }
@@ -105,15 +103,32 @@ impl DurableOffsetMarks {
 
     /// The offset up to which the log is known to be fsynced.
     pub(crate) fn end_of(&self, id: TopicIdPartition) -> Option<Offset> {
-        let table = self.table.lock();
-        table.slot(id).map(|slot| slot.end)
+        self.table.lock().get(SlotKey::End(id))
+    }
+
+    pub(crate) fn first_batch_of(&self, id: TopicIdPartition) -> Option<FirstBatch> {
+        let value = self.table.lock().get(SlotKey::FirstBatch(id));
+        value.filter(|value| *value > 0).map(FirstBatch)
+    }
+
+    /// Changes the slot in memory. The batch must be durable.
+    pub(crate) fn record_first_batch(&self, id: TopicIdPartition, batch: Option<FirstBatch>) {
+        let (key, value) = (SlotKey::FirstBatch(id), batch.map_or(0, |batch| batch.0));
+        let mut table = self.table.lock();
+        if table.get(key).unwrap_or(0) != value {
+            table.set(key, value);
+        }
     }
 
     /// The logs whose marks are above 0.
     pub(crate) fn marked_logs(&self) -> Vec<TopicIdPartition> {
         let table = self.table.lock();
-        let marked = table.slots.iter().filter(|slot| slot.end > 0);
-        marked.filter_map(|slot| slot.id).collect()
+        let marked = table.slots.iter().filter(|slot| slot.value > 0);
+        let ids = marked.filter_map(|slot| match slot.key? {
+            SlotKey::End(id) => Some(id),
+            SlotKey::FirstBatch(_) => None,
+        });
+        ids.collect()
     }
 
     /// Whether the file has no slot, not even an empty one. It never shrinks, so it is new or was lost.
@@ -124,8 +139,8 @@ impl DurableOffsetMarks {
     /// Raises a log's mark in memory. Called with the log's lock held, so that truncations come before or after it.
     pub(crate) fn record(&self, id: TopicIdPartition, end: Offset) {
         let mut table = self.table.lock();
-        if table.slot(id).is_none_or(|slot| slot.end < end) {
-            table.set(id, end);
+        if table.get(SlotKey::End(id)).is_none_or(|mark| mark < end) {
+            table.set(SlotKey::End(id), end);
         }
     }
 
@@ -142,9 +157,10 @@ impl DurableOffsetMarks {
     /// Lowers a log's mark in memory. [`write_lowered`](Self::write_lowered) has to write it before the log's files are
     /// cut.
     pub(crate) fn lower(&self, id: TopicIdPartition, end: Offset) {
+        self.record_first_batch(id, None);
         let mut table = self.table.lock();
-        if table.slot(id).is_some_and(|slot| slot.end > end) {
-            table.set(id, end);
+        if table.get(SlotKey::End(id)).is_some_and(|mark| mark > end) {
+            table.set(SlotKey::End(id), end);
         }
     }
 
@@ -176,11 +192,9 @@ impl DurableOffsetMarks {
     /// Called when the log is deleted. Returns whether it had a slot.
     pub(crate) fn forget(&self, id: TopicIdPartition) -> bool {
         let mut table = self.table.lock();
-        let Some(at) = table.of.get(&id).copied() else {
-            return false;
-        };
-        table.empty(at);
-        true
+        let slots = [SlotKey::End(id), SlotKey::FirstBatch(id)].map(|key| table.of.get(&key).copied());
+        slots.iter().flatten().for_each(|at| table.empty(*at));
+        slots.iter().any(Option::is_some)
     }
 
     /// The slots emptied so far. They may be [reused](Self::reuse) once the file is synced.
@@ -195,12 +209,16 @@ impl DurableOffsetMarks {
     pub(crate) fn reuse(&self, emptied: Vec<usize>) {
         let mut table = self.table.lock();
         for at in emptied {
-            let Some(slot) = table.slots.get_mut(at).filter(|slot| slot.end == 0 && !slot.free) else {
+            let Some(slot) = table
+                .slots
+                .get_mut(at)
+                .filter(|slot| slot.value == 0 && !slot.free)
+            else {
                 continue;
             };
             slot.free = true;
-            if let Some(id) = slot.id.take().filter(|id| table.of.get(id) == Some(&at)) {
-                table.of.remove(&id);
+            if let Some(key) = slot.key.take().filter(|key| table.of.get(key) == Some(&at)) {
+                table.of.remove(&key);
             }
             table.free.push(at);
         }
@@ -208,21 +226,21 @@ impl DurableOffsetMarks {
 }
 
 impl Table {
-    fn slot(&self, id: TopicIdPartition) -> Option<Slot> {
-        self.slots.get(*self.of.get(&id)?).copied()
+    fn get(&self, key: SlotKey) -> Option<i64> {
+        self.slots.get(*self.of.get(&key)?).map(|slot| slot.value)
     }
 
-    fn set(&mut self, id: TopicIdPartition, end: Offset) {
-        let at = self.of.get(&id).copied().or_else(|| self.free.pop());
+    fn set(&mut self, key: SlotKey, value: i64) {
+        let at = self.of.get(&key).copied().or_else(|| self.free.pop());
         let at = at.unwrap_or_else(|| {
             self.slots.push(Slot::default());
             self.slots.len() - 1
         });
-        self.of.insert(id, at);
+        self.of.insert(key, at);
         if let Some(slot) = self.slots.get_mut(at) {
             *slot = Slot {
-                id: Some(id),
-                end,
+                key: Some(key),
+                value,
                 free: false,
             };
             self.dirty.push(at);
@@ -231,7 +249,7 @@ impl Table {
 
     fn empty(&mut self, at: usize) {
         if let Some(slot) = self.slots.get_mut(at) {
-            slot.end = 0;
+            slot.value = 0;
             self.dirty.push(at);
             self.emptied.push(at);
         }
@@ -252,44 +270,6 @@ impl Table {
         }
         self.dirty.clear();
         Ok(())
-    }
-}
-
-impl Slot {
-    fn encode(&self) -> [u8; SLOT_BYTES] {
-        let mut bytes = EMPTY;
-        let Some(id) = self.id.filter(|_| self.end > 0) else {
-            return bytes;
-        };
-        let fields = [
-            &id.topic_id.as_bytes()[..],
-            &id.partition.to_be_bytes(),
-            &self.end.to_be_bytes(),
-        ]
-        .concat();
-        let crc = crc32c::crc32c(&fields).to_be_bytes();
-        let all = fields.into_iter().chain(crc);
-        bytes.iter_mut().zip(all).for_each(|(to, from)| *to = from);
-        bytes
-    }
-
-    /// `None` for an empty slot or a damaged one.
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let (fields, crc) = bytes.split_at_checked(SLOT_BYTES - 4)?;
-        if crc32c::crc32c(fields).to_be_bytes() != crc {
-            return None;
-        }
-        let (topic, fields) = fields.split_first_chunk()?;
-        let (partition, end) = fields.split_first_chunk()?;
-        let slot = Slot {
-            id: Some(TopicIdPartition::new(
-                TopicId::from_bytes(*topic),
-                i32::from_be_bytes(*partition),
-            )),
-            end: Offset::from_be_bytes(end.try_into().ok()?),
-            free: false,
-        };
-        (slot.end > 0).then_some(slot)
     }
 }
 

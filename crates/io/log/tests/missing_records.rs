@@ -236,8 +236,29 @@ fn a_missing_first_segment_is_noticed_before_the_first_checkpoint() {
     }
 }
 
+#[test]
+fn deleted_records_do_not_return_after_the_loss_of_the_checkpoint() {
+    let disk = stored(true);
+    let (dir, log) = opened(&disk);
+    log.mutate(Mutation::AdvanceStart(3)).unwrap();
+    dir.housekeep().unwrap();
+    // Replaces the epoch file.
+    log.truncate_to(11).unwrap();
+    dir.close(BrokerEpoch(2)).unwrap();
+    let disk = disk.after_kill();
+    disk.rot(&root().join("log-checkpoint"), 30, 1);
+    assert_eq!(opened(&disk).1.log_start_offset(), 3);
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stop {
+    Clean,
+    KillAfterCheckpoint,
+    Kill,
+}
+
 /// Two logs whose segments have the same sizes and offsets, but other values.
-fn twins(clean: bool) -> FaultStorage {
+fn twins(stop: Stop) -> FaultStorage {
     let disk = FaultStorage::default();
     let (dir, _) = on(&disk, manual());
     for n in [0, 1] {
@@ -247,9 +268,10 @@ fn twins(clean: bool) -> FaultStorage {
             write_and_flush(&dir);
         }
     }
-    match clean {
-        true => dir.close(BrokerEpoch(1)).unwrap(),
-        false => dir.housekeep().unwrap(),
+    match stop {
+        Stop::Clean => dir.close(BrokerEpoch(1)).unwrap(),
+        Stop::KillAfterCheckpoint => dir.housekeep().unwrap(),
+        Stop::Kill => {}
     }
     disk.after_kill()
 }
@@ -261,29 +283,43 @@ fn replace_by_twin(disk: &FaultStorage, path: &Path) {
 
 #[test]
 fn a_segment_of_another_log_is_noticed_although_it_has_the_same_size_and_offsets() {
-    for clean in [true, false] {
-        let disk = twins(clean);
+    for stop in [Stop::Clean, Stop::KillAfterCheckpoint, Stop::Kill] {
+        let disk = twins(stop);
         assert!(!is_quarantined(&disk.after_kill()));
         let (segments, seals) = (files(&disk, "log"), files(&disk, "seal"));
         assert!(seals.len() >= 2 && segments.len() == seals.len() + 1);
         for (at, segment) in segments.iter().enumerate() {
             let disk = disk.after_kill();
             replace_by_twin(&disk, segment);
-            assert!(is_quarantined(&disk.after_kill()), "clean {clean}, segment {at}");
+            assert!(is_quarantined(&disk.after_kill()), "{stop:?}, segment {at}");
             if let Some(seal) = seals.get(at) {
-                let intact = twins(clean);
+                let intact = twins(stop);
                 replace_by_twin(&intact, seal);
-                assert!(!is_quarantined(&intact), "clean {clean}, only seal {at}");
+                assert!(!is_quarantined(&intact), "{stop:?}, only seal {at}");
                 replace_by_twin(&disk, seal);
-                assert!(is_quarantined(&disk), "clean {clean}, segment {at} with its seal");
+                assert!(is_quarantined(&disk), "{stop:?}, segment {at} with its seal");
             }
         }
     }
 }
 
 #[test]
+fn the_seal_of_another_log_does_not_excuse_an_active_segment() {
+    let disk = twins(Stop::Clean);
+    let (dir, _) = on(&disk, manual());
+    append(&dir.log(id(1), "t", small()).unwrap(), 1, 600).unwrap();
+    write_and_flush(&dir);
+    dir.close(BrokerEpoch(2)).unwrap();
+    let disk = disk.after_kill();
+    let active = files(&disk, "log").pop().unwrap();
+    replace_by_twin(&disk, &active);
+    replace_by_twin(&disk, &active.with_extension("seal"));
+    assert!(is_quarantined(&disk));
+}
+
+#[test]
 fn a_damaged_or_repaired_first_batch_is_not_taken_for_that_of_another_log() {
-    let disk = twins(true);
+    let disk = twins(Stop::Clean);
     let file = disk.open(&files(&disk, "log")[0], false).unwrap();
     // The batch's CRC.
     file.write_at(&[std::io::IoSlice::new(&[0; 4])], 17).unwrap();
@@ -300,7 +336,7 @@ fn a_damaged_or_repaired_first_batch_is_not_taken_for_that_of_another_log() {
 
 #[test]
 fn a_segment_that_is_replaced_under_an_open_log_is_neither_read_nor_overwritten() {
-    let disk = twins(true);
+    let disk = twins(Stop::Clean);
     let (dir, log) = opened(&disk);
     log.preload().unwrap();
     let own = read_all(&opened(&disk.after_kill()).1, 4, 300);

@@ -23,7 +23,7 @@ use crate::broker_context::{Images, PartitionEvent};
 use crate::coordinator::{self, CoordinatorContext};
 use crate::partitions::Partitions;
 
-pub use admission::GroupAdmission;
+pub use admission::{DeletedOffsets, GroupAdmission, UnsentCommit};
 pub use cluster_events::ClusterEvents;
 pub use group_core::GroupCore;
 pub use metrics::GroupMetrics;

@@ -260,7 +260,7 @@ impl Partitions {
             log.set_config(log_config);
         }
         let partition = self.new_partition(key, topic, config.clone(), log);
-        partition.set_mirror_role(mirrors::mirror_role(image.mirrors(), key));
+        mirrors::apply_mirror(image.mirrors(), &partition);
         partition.set_deletion_pending(image.is_deletion_pending(key.topic_id));
         partition.set_moving(self.has_future_log(key));
         self.hosted.write().insert(key, partition.clone());

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::images;
 use strom_broker_core::end_offsets::EndOffsets;
-use strom_broker_core::groups::GroupAdmission;
+use strom_broker_core::groups::{DeletedOffsets, GroupAdmission, UnsentCommit};
 use strom_broker_core::partition::Partition;
 use strom_groups::Coordinator;
 use strom_kafka_client::TopicPartition;
@@ -98,15 +98,33 @@ impl BrokerMirrors {
         let state = MirrorState::new(settings, &self.folder(), images(self.broker.metadata()));
         let state = Arc::new(state);
         let (mirror, broker) = (|| Arc::clone(&state), || self.broker.clone());
+        let groups = Arc::new(GroupCopier::new(mirror(), broker(), self.ends.clone()));
         let work: [BoxFuture<'static, ()>; 3] = [
             Box::pin(Copier::new(mirror(), broker()).run()),
             Box::pin(TopicFollower::new(mirror(), broker()).run()),
-            Box::pin(GroupCopier::new(mirror(), broker(), self.ends.clone()).run()),
+            Box::pin(Arc::clone(&groups).run()),
         ];
         RunningMirror {
             tasks: work.into_iter().map(|task| tasks.spawn(task)).collect(),
             state,
+            groups,
         }
+    }
+
+    /// One for each mirror that selects the group.
+    fn copiers_of(&self, group: &str) -> Result<Vec<Arc<GroupCopier>>, ErrorCode> {
+        let mut copiers = Vec::new();
+        for mirror in self.broker.metadata().image().mirrors().iter() {
+            let running = self.running.read();
+            // It is about to start.
+            let mirror = running
+                .get(&mirror.name)
+                .ok_or(ErrorCode::CoordinatorLoadInProgress)?;
+            if mirror.state.group_filter.selects(group) {
+                copiers.push(Arc::clone(&mirror.groups));
+            }
+        }
+        Ok(copiers)
     }
 
     /// The folder with the mirrors' files.
@@ -120,7 +138,10 @@ impl BrokerMirrors {
         let source = SourceCluster::new(&self.folder(), &Arc::from(mirror), images(self.broker.metadata()));
         let problem = reach(mirror, &source).await.err();
         let cluster_id = source.identity.cluster_id();
+        let client = source.client().ok();
+        let credentials = client.as_ref().and_then(|client| client.security().credentials());
         v1::CheckSourceReply {
+            source_user: credentials.map(|(user, _)| user.to_owned()).unwrap_or_default(),
             problem: problem.unwrap_or_default(),
             source_cluster_id: cluster_id.as_deref().unwrap_or_default().to_owned(),
         }
@@ -182,18 +203,8 @@ async fn reach(mirror: &str, source: &SourceCluster) -> Result<(), String> {
 impl GroupAdmission for BrokerMirrors {
     /// A group of a mirrored cluster begins here with its last offsets there, once it has no members there any more.
     async fn admit(&self, group: &str, member: &str, is_consumer: bool) -> Result<(), ErrorCode> {
-        let mut gates = Vec::new();
-        for mirror in self.broker.metadata().image().mirrors().iter() {
-            let running = self.running.read();
-            // It is about to start.
-            let mirror = running
-                .get(&mirror.name)
-                .ok_or(ErrorCode::CoordinatorLoadInProgress)?;
-            if mirror.state.group_filter.selects(group) {
-                gates.push(Arc::clone(&mirror.state));
-            }
-        }
-        if gates.is_empty() {
+        let copiers = self.copiers_of(group)?;
+        if copiers.is_empty() {
             return Ok(());
         }
         let coordinators = self.broker.coordinators();
@@ -206,9 +217,36 @@ impl GroupAdmission for BrokerMirrors {
             return Ok(());
         }
         // Other members here prove nothing: they may have stopped without leaving, before the group went back.
-        for mirror in gates {
+        for copier in copiers {
             let now = || self.broker.clock().mono();
-            mirror.gate.pass(group, is_consumer, now).await?;
+            copier.mirror.gate.pass(group, is_consumer, now).await?;
+        }
+        Ok(())
+    }
+
+    fn is_locked_out(&self, group: &str) -> bool {
+        let running = self.running.read();
+        running
+            .values()
+            .any(|mirror| mirror.state.gate.is_locked_out(group))
+    }
+
+    async fn commit_anonymously(
+        &self,
+        group: &str,
+        partitions: &[strom_groups::TopicPartition],
+        commit: UnsentCommit<'_>,
+    ) -> Result<Vec<ErrorCode>, ErrorCode> {
+        let mut checked: UnsentCommit<'_> = commit;
+        for copier in self.copiers_of(group)? {
+            checked = Box::pin(async move { copier.commit_anonymously(group, partitions, checked).await });
+        }
+        checked.await
+    }
+
+    async fn check_deletion(&self, group: &str, deleted: DeletedOffsets<'_>) -> Result<(), ErrorCode> {
+        for copier in self.copiers_of(group)? {
+            copier.check_deletion(group, deleted).await?;
         }
         Ok(())
     }

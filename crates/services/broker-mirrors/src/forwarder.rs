@@ -30,6 +30,9 @@ const THROTTLED_FOR: Duration = Duration::from_secs(60);
 pub(crate) trait ForwardTicket: Send + 'static {
     /// A write is not sent once its client may repeat it, or after its leadership has ended.
     fn may_be_sent(&self) -> bool;
+
+    /// The source has answered the write, and throttles its connection for this time.
+    fn set_throttle(&mut self, throttle: Duration);
 }
 
 pub(crate) struct SourceWrite<T> {
@@ -210,13 +213,15 @@ impl<T: ForwardTicket> Sender<T> {
             Ok(response) => response,
             Err(error) => return self.fail_all(&error.to_string()),
         };
-        self.ready_at = Instant::now() + throttle_time(response.throttle_time_ms);
+        let throttle = throttle_time(response.throttle_time_ms);
+        self.ready_at = Instant::now() + throttle;
         if response.throttle_time_ms > 0 {
             self.throttled_until = self.ready_at + THROTTLED_FOR;
         }
         let writes = self.sent.pop_front().unwrap_or_default();
         let results = write_results(&response, writes.iter().map(|write| &write.key));
-        for (write, result) in writes.into_iter().zip(results) {
+        for (mut write, result) in writes.into_iter().zip(results) {
+            write.ticket.set_throttle(throttle);
             let _ = self.outcomes.send((write.ticket, result));
         }
     }

@@ -124,6 +124,13 @@ impl GroupGate {
         groups.get(group).is_some_and(|group| group.is_admitted(now))
     }
 
+    pub(crate) fn is_locked_out(&self, group: &str) -> bool {
+        let groups = self.groups.lock();
+        groups
+            .get(group)
+            .is_some_and(|group| group.admitted_until.as_ref().is_err_and(GroupWait::locks_out))
+    }
+
     pub(crate) fn is_consumer(&self, group: &str) -> bool {
         self.groups
             .lock()

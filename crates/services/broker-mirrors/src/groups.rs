@@ -6,7 +6,9 @@ mod configs;
 mod local_groups;
 mod offset_copy;
 mod periodic;
+mod resets;
 mod reverse_offsets;
+mod snapshots;
 mod source_group;
 mod topic_roles;
 mod written_topics;
@@ -17,8 +19,8 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::end_offsets::EndOffsets;
-use strom_groups::{Coordinator, Event};
-use strom_kafka_client::{KafkaError, TopicPartition};
+use strom_groups::{Coordinator, Event, SourceOffsetValue};
+use strom_kafka_client::TopicPartition;
 use strom_locks::Mutex;
 use strom_metadata::MIRRORED_GROUPS_LEVEL;
 use strom_mirror::{
@@ -31,7 +33,8 @@ use tracing::info;
 use crate::state::MirrorState;
 use configs::CopiedConfigs;
 use local_groups::LocalGroup;
-use source_group::{SourceGroup, in_time};
+use snapshots::OffsetSnapshot;
+use source_group::SourceGroup;
 use topic_roles::TopicRoles;
 
 /// Number of groups whose state is requested at the same time.
@@ -47,10 +50,13 @@ struct FollowedGroup {
     configs: CopiedConfigs,
     /// The tracker has got the offsets that the group's coordinator has stored.
     is_restored: bool,
+    /// The coordinator has stored such offsets, which must not become outdated.
+    is_stored: bool,
+    snapshot: Option<OffsetSnapshot>,
 }
 
 pub(crate) struct GroupCopier {
-    mirror: Arc<MirrorState>,
+    pub(crate) mirror: Arc<MirrorState>,
     broker: Broker,
     ends: EndOffsets,
     followed: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<FollowedGroup>>>>,
@@ -58,8 +64,6 @@ pub(crate) struct GroupCopier {
     listed: Mutex<Option<Arc<BTreeSet<String>>>>,
     /// The source's ends when the mirror began on this broker.
     backlog: Mutex<Option<SourceEnds<TopicPartition>>>,
-    /// When the source last answered a request about groups.
-    answered_at: Mutex<Mono>,
     /// When the source last answered that it has no group configs, as Kafka does before 4.0.
     configs_unsupported_at: Mutex<Option<Mono>>,
 }
@@ -67,7 +71,6 @@ pub(crate) struct GroupCopier {
 impl GroupCopier {
     pub(crate) fn new(mirror: Arc<MirrorState>, broker: Broker, ends: EndOffsets) -> Self {
         GroupCopier {
-            answered_at: Mutex::new(broker.clock().mono()),
             mirror,
             broker,
             ends: ends.shared_with_source(),
@@ -79,7 +82,7 @@ impl GroupCopier {
     }
 
     /// Runs until it is dropped.
-    pub(crate) async fn run(self) {
+    pub(crate) async fn run(self: Arc<Self>) {
         tokio::join!(
             self.copy_periodically(),
             self.admit_groups(),
@@ -90,18 +93,6 @@ impl GroupCopier {
 
     fn now(&self) -> Mono {
         self.broker.clock().mono()
-    }
-
-    /// Limits the time for a request, and records whether the source has answered.
-    async fn request<T>(
-        &self,
-        request: impl Future<Output = Result<T, KafkaError>>,
-    ) -> Result<T, KafkaError> {
-        let outcome = in_time(request).await;
-        if outcome.as_ref().err().is_none_or(|error| error.code().is_some()) {
-            *self.answered_at.lock() = self.now();
-        }
-        outcome
     }
 
     /// An operator can make a running mirror a standby.
@@ -124,6 +115,7 @@ impl GroupCopier {
         if !followed.is_restored
             && let Some(handled) = self.handled_offsets(group).await
         {
+            followed.is_stored = !handled.is_empty();
             followed.tracker.restore(handled);
             followed.is_restored = true;
         }
@@ -131,12 +123,17 @@ impl GroupCopier {
     }
 
     /// The source's offsets that the group's coordinator has stored. `None` while it does not run here.
-    async fn handled_offsets(&self, group: &str) -> Option<BTreeMap<TopicPartition, Offset>> {
+    async fn handled_offsets(&self, group: &str) -> Option<BTreeMap<TopicPartition, (Offset, bool)>> {
         let (coordinators, name) = (self.broker.coordinators(), group.to_owned());
         let read_state = move |core: &Coordinator| core.source_offsets(&name);
         let stored = coordinators.read_state(coordinators.partition_of(group).ok()?, read_state);
         let stored = stored.await.ok()?.into_iter();
-        let stored = stored.map(|(key, offset)| (TopicPartition::new(&key.topic, key.partition), offset));
+        let stored = stored.map(|(key, value)| {
+            (
+                TopicPartition::new(&key.topic, key.partition),
+                (value.offset, value.is_superseded),
+            )
+        });
         let mut stored = BTreeMap::from_iter(stored);
         if !stored.is_empty() {
             let roles = self.roles();
@@ -145,13 +142,22 @@ impl GroupCopier {
         Some(stored)
     }
 
-    fn store_handled_offsets(&self, group: &str, tracker: &GroupTracker<TopicPartition>) {
-        let offsets = tracker.handled_offsets().map(|(key, offset)| {
+    fn store_handled_offsets(&self, group: &str, followed: &mut FollowedGroup) {
+        let (roles, mut offsets) = (self.roles(), followed.tracker.handled_offsets());
+        offsets.retain(|key, _| roles.of_partition(key) != PartitionRole::Outside);
+        let offsets = offsets.into_iter().map(|(key, (offset, is_superseded))| {
             let (topic, partition) = (key.topic.to_string(), key.partition);
-            (strom_groups::TopicPartition { topic, partition }, *offset)
+            (
+                strom_groups::TopicPartition { topic, partition },
+                SourceOffsetValue {
+                    offset,
+                    is_superseded,
+                },
+            )
         });
         let offsets = Vec::from_iter(offsets);
         if !offsets.is_empty() && self.broker.metadata().image().feature_level() >= MIRRORED_GROUPS_LEVEL {
+            followed.is_stored = true;
             let event = |group| Event::StoreSourceOffsets(group, offsets);
             self.broker.coordinators().notify(group, event);
         }

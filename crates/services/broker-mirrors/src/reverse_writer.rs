@@ -14,8 +14,9 @@ use strom_kafka_client::admin::transactions::{MarkedProducer, abort_markers, mar
 use strom_kafka_client::{Client, Connection, Deadline, KafkaError, Reply, TopicPartition};
 use strom_kafka_codec::messages::{ApiVersionsRequest, ProduceResponse, WriteTxnMarkersResponse};
 use strom_locks::Mutex;
-use strom_metadata::STROM_VERSION;
+use strom_metadata::{MIRROR_CHECKS_LEVEL, STROM_VERSION};
 use strom_mirror::{ReverseStep, SourceChecks, SourceWriteError};
+use strom_records::with_leader_epoch;
 use strom_types::{Offset, ProducerBatch};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -51,6 +52,8 @@ struct SourceConnection {
     connection: Arc<Connection>,
     /// The server handles markers and batches in the order of their requests.
     keeps_order: bool,
+    /// The server refuses a batch whose stamp is that of another offset.
+    checks_offsets: bool,
 }
 
 /// Steps of one partition that are written in their order.
@@ -171,6 +174,17 @@ impl BrokerQueue {
 }
 
 impl QueuedPipeline {
+    /// Markers have no stamp, so a new leader must have all batches before them. A gateway waits for their replicas
+    /// concurrently.
+    fn stamp_offsets(&mut self) {
+        for step in &mut self.steps {
+            let stamp = step.offset_stamp();
+            // The header has been parsed before.
+            step.batch = (step.batch.take()).map(|batch| with_leader_epoch(&batch, stamp).unwrap_or(batch));
+            step.awaits_replicas = true;
+        }
+    }
+
     fn refuse(self, reason: impl Display) {
         let _ = self.written.send(Err(unavailable(reason)));
     }
@@ -184,13 +198,14 @@ impl SourceConnection {
             client_software_name: "strom-mirror".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
-        let features = connection
-            .call(client.deadline(), request)
-            .await?
-            .supported_features;
+        let versions = connection.call(client.deadline(), request).await?;
+        let features = &versions.supported_features;
         let has = |name: &str| features.iter().any(|feature| *feature.name == *name);
         Ok(SourceConnection {
             keeps_order: has("metadata.version") && !has(STROM_VERSION),
+            checks_offsets: versions.finalized_features.iter().any(|feature| {
+                *feature.name == *STROM_VERSION && i32::from(feature.max_version_level) >= MIRROR_CHECKS_LEVEL
+            }),
             connection,
         })
     }
@@ -215,7 +230,10 @@ fn rounds(pipelines: &[QueuedPipeline]) -> Vec<Round<'_>> {
 }
 
 /// Returns how long the source throttles the connection. `None` if it cannot be used again.
-async fn send(source: &SourceConnection, pipelines: Vec<QueuedPipeline>) -> Option<Duration> {
+async fn send(source: &SourceConnection, mut pipelines: Vec<QueuedPipeline>) -> Option<Duration> {
+    if source.checks_offsets {
+        pipelines.iter_mut().for_each(QueuedPipeline::stamp_offsets);
+    }
     let mut replies = PipelineReplies {
         outcomes: vec![Vec::new(); pipelines.len()],
         deadline: Deadline::after(REPLY_MAX),

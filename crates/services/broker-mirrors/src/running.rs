@@ -6,6 +6,7 @@ use std::sync::Arc;
 use strom_locks::RwLock;
 use tokio::task::AbortHandle;
 
+use crate::groups::GroupCopier;
 use crate::state::MirrorState;
 
 /// The mirrors that run on this broker, by name.
@@ -13,6 +14,7 @@ pub(crate) type RunningMirrors = Arc<RwLock<BTreeMap<Arc<str>, RunningMirror>>>;
 
 pub(crate) struct RunningMirror {
     pub(crate) state: Arc<MirrorState>,
+    pub(crate) groups: Arc<GroupCopier>,
     pub(crate) tasks: Vec<AbortHandle>,
 }
 

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::broker_context::{Images, PartitionEvent};
-use strom_broker_core::partition::{Partition, TICK};
+use strom_broker_core::partition::{Partition, ReverseHold, TICK};
 use strom_broker_core::remote_log::RemoteStorage;
 use strom_broker_core::remote_log::manifests::ManifestReader;
 use strom_broker_core::tick_queue::TickQueue;
@@ -267,12 +267,14 @@ impl RemoteLogs {
         let mut effects = Vec::new();
         let is_read = matches!(event, Event::ManifestRead(_) | Event::ManifestUnreadable(_));
         let witness = self.witness(partition.key());
+        let kept_from = ReverseHold(partition).kept_from();
         partition.remote().change(leader_epoch, |led| {
             let at = LeaderTime {
                 now: partition.clock().mono(),
                 wall,
                 timestamp: partition.expiry_clock().timestamp(),
                 hold: partition.expiry_clock().hold(),
+                kept_from,
                 led_at,
                 // Read under the lock, so that no restore point notes the log start between the index and the step.
                 metadata: *self.inner.broker.applied().borrow(),

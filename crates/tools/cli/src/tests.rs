@@ -22,6 +22,7 @@ mod mirror_plan;
 mod mirror_promote;
 mod mirror_recopy;
 mod mirror_registry;
+mod mirror_source;
 mod mistakes;
 mod partition_evidence;
 mod producer;

@@ -2,15 +2,18 @@
 //! letters back. It works with any Kafka cluster.
 
 pub mod brokers;
+mod checkpoint_topic;
 pub mod client_properties;
 pub mod examiner;
 pub mod expiring_records;
 pub mod gateway_reports;
 pub mod groups;
 pub mod health;
+pub mod late_records;
 pub mod mirror_status;
 pub mod partition_names;
 pub mod passwords;
 pub mod reassign;
+mod record_reader;
 pub mod redrive;
 pub mod sample;

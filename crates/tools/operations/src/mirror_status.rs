@@ -34,6 +34,15 @@ pub fn state_of(partition: &MirrorPartition) -> CopyState {
     CopyState::from_i8(partition.state).unwrap_or(CopyState::Copying)
 }
 
+/// Whether a promotion, or else a revert, has nothing more to do for the partition.
+pub fn has_switched(partition: &MirrorPartition, is_revert: bool) -> bool {
+    match state_of(partition) {
+        CopyState::Copying | CopyState::Failed => is_revert,
+        CopyState::Promoted | CopyState::Diverged => !is_revert,
+        CopyState::Promoting | CopyState::FailingOver | CopyState::Reverting => false,
+    }
+}
+
 /// Whether records are copied, from the source or back to it.
 pub fn is_copied(partition: &MirrorPartition) -> bool {
     !state_of(partition).is_writable() || partition.reverse_lag >= 0

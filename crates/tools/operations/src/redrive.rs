@@ -4,7 +4,6 @@ mod error;
 mod notes;
 mod original_topics;
 mod progress_topic;
-mod record_reader;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,8 +25,8 @@ pub use self::error::RedriveError;
 use self::notes::notes;
 use self::original_topics::{OriginalTopics, describe};
 use self::progress_topic::ProgressTopic;
-use self::record_reader::RecordReader;
 use crate::groups::offsets::groups_with_offsets;
+use crate::record_reader::RecordReader;
 
 /// A run or its preview.
 pub struct Redrive<'a> {

@@ -36,7 +36,7 @@ from chaos.everything.mirror_checker import (
 from chaos.everything.schema_checker import Deletion, Read, Registration, SchemaHistory, Version
 from chaos.everything.segment_files import StoredBatch, check_copies
 from chaos.everything.settings_checker import check_expiry, check_min_in_sync, check_reported
-from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness
+from chaos.everything.share_checker import Delivery, check_deliveries, check_fairness, check_redrives
 from chaos.everything.trash_checker import check_restored, destroyed
 from chaos.everything.workloads.reconfiguration import lacks_spare_replica
 from harness import wire
@@ -107,6 +107,12 @@ def usage(**used: int) -> Iterable[Anomaly]:
 
 def polls(*offsets: int, answer: str = "accept", partition: int = 0) -> list[list[Delivery]]:
     return [[Delivery(partition, offset, b"k", answer, True)] for offset in offsets]
+
+
+def redriven(times: int, is_due: bool = True) -> Iterable[Anomaly]:
+    """A job with one dead letter is sent back so many times."""
+    log = Log(0, times + 1, [Entry(offset, 0, b"k", b"v") for offset in range(times + 1)])
+    return check_redrives({0: log}, {(0, 0)} if is_due else set(), {(0, 0)})
 
 
 def copy(
@@ -261,6 +267,8 @@ CASES = [
     ("requests", usage(requests=5000), usage()),
     ("read", usage(read_bytes=100_000_000), usage(read_bytes=2_000_000)),
     ("delivered-again", check_deliveries(polls(0, 0), False), check_deliveries(polls(0, 0, answer="release"), False)),
+    ("redriven-twice", redriven(2), redriven(1)),
+    ("not-redriven", redriven(0), redriven(0, is_due=False)),
     ("key-order", check_deliveries(polls(1, 0), True), check_deliveries(polls(0, 1, 0, answer="release"), True)),
     ("lost", copy([0, 1], [0, 2], Relation.PROMOTED, acks=1), copy([0], [0, 2], Relation.PROMOTED, acks=1)),
     ("lost", copy([0], [0]), copy([0, 1], [0, 2], Relation.FAILED_OVER)),

@@ -1,9 +1,10 @@
-"""Checks what the only consumer of a share group received."""
+"""Checks what the only consumer of a share group received, and which dead letters were sent back."""
 
 import collections
 import dataclasses
 from collections.abc import Iterator
 
+from chaos.everything.client import Entry, Log
 from chaos.everything.log_checker import Anomaly
 
 # A partition with a backlog gets records at least once in so many polls that return records.
@@ -21,6 +22,8 @@ class Delivery:
 
 
 Polls = list[list[Delivery]]
+# Partitions and offsets.
+Places = set[tuple[int, int]]
 
 
 def check_deliveries(polls: Polls, has_key_order: bool) -> Iterator[Anomaly]:
@@ -38,6 +41,31 @@ def check_deliveries(polls: Polls, has_key_order: bool) -> Iterator[Anomaly]:
         delivered.add(place)
         if delivery.is_confirmed and delivery.answer != "release":
             finished.add(place)
+
+
+def without_redriven(log: Log) -> Log:
+    """Leaves out exact copies of earlier records. `check_redrives` must account for each of them."""
+    first: dict[tuple[int, bytes | None, bytes | None], Entry] = {}
+    for entry in log.entries:
+        first.setdefault((entry.id, entry.key, entry.value), entry)
+    return Log(log.start, log.end, list(first.values()))
+
+
+def check_redrives(logs: dict[int, Log], due: Places, letters: Places) -> Iterator[Anomaly]:
+    """A job has one more copy for each of its letters. Those that are not `due` came during the last redrives.
+
+    Aborted copies count, because the group reads them.
+    """
+    copies: collections.defaultdict[tuple[int, int, bytes | None, bytes | None], Places] = collections.defaultdict(set)
+    for partition, log in logs.items():
+        for entry in log.entries:
+            copies[partition, entry.id, entry.key, entry.value].add((partition, entry.offset))
+    for (_, job, _, _), places in copies.items():
+        what = f"job {job} is at (partition, offset) {sorted(places)}, and has dead letters for {sorted(places & letters)}"
+        if len(places) - 1 > len(places & letters):
+            yield "redriven-twice", what
+        elif len(places) - 1 < len(places & due):
+            yield "not-redriven", what
 
 
 def check_fairness(polls: Polls) -> Iterator[Anomaly]:

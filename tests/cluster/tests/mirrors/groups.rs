@@ -12,8 +12,8 @@ use strom_kafka_codec::messages::describe_configs_request::DescribeConfigsResour
 use strom_kafka_codec::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use strom_kafka_codec::messages::read_share_group_state_request::{PartitionData, ReadStateData};
 use strom_kafka_codec::messages::{
-    AlterMirrorRequest, AlterShareGroupOffsetsRequest, DescribeConfigsRequest, DescribeMirrorsRequest,
-    DescribeShareGroupOffsetsRequest, LeaveGroupRequest, ReadShareGroupStateRequest,
+    AlterMirrorRequest, AlterShareGroupOffsetsRequest, DeleteGroupsRequest, DescribeConfigsRequest,
+    DescribeMirrorsRequest, DescribeShareGroupOffsetsRequest, LeaveGroupRequest, ReadShareGroupStateRequest,
     ShareGroupHeartbeatRequest,
 };
 use strom_testkit::Cluster;
@@ -31,6 +31,7 @@ const RESET_CONFIG: &str = "share.auto.offset.reset";
 /// Actions of AlterMirror.
 const CREATE_STANDBY: i8 = 7;
 const CLEAR_STANDBY: i8 = 9;
+const NON_EMPTY_GROUP: i16 = 68;
 
 async fn connect(cluster: &Cluster) -> RawClient {
     RawClient::connect(&cluster.bootstrap()).await
@@ -169,6 +170,8 @@ async fn groups_wait_in_a_standby_and_then_move_and_go_back() {
         (committed(&target).await == 3).then_some(())
     })
     .await;
+    let reset = Member::new(GROUP).commit(&mut new, TOPIC, 0, "").await;
+    assert_eq!(reset, UNKNOWN_MEMBER_ID);
     let mut second = Member::new(GROUP);
     second.send_join(&mut new).await;
     assert_eq!(
@@ -295,4 +298,30 @@ async fn a_group_waits_for_a_compacted_topic_in_which_it_has_no_offsets() {
     switch(&target, FAIL_OVER, PROMOTED).await;
     let joined = Member::new(GROUP).join(&mut connect(&target).await).await;
     assert_eq!(joined.error_code, NONE);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reset_holds_when_the_group_moves() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    read_all(&source, &target).await;
+    let mut new = connect(&target).await;
+    assert_eq!(Member::new(GROUP).commit(&mut new, TOPIC, 1, "").await, NONE);
+    assert_eq!(Member::new(GROUP).join(&mut new).await.error_code, NONE);
+    assert_eq!(committed(&target).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_is_deleted_at_the_source_first() {
+    let (source, folder) = (source().await, TempDir::new().unwrap());
+    let target = forwarding_target(&source, &folder).await;
+    read_all(&source, &target).await;
+    let request = DeleteGroupsRequest {
+        groups_names: vec![GROUP.into()],
+    };
+    for (cluster, code) in [(&target, NON_EMPTY_GROUP), (&source, NONE), (&target, NONE)] {
+        let reply = connect(cluster).await.call(2, &request).await;
+        assert_eq!(reply.results[0].error_code, code);
+    }
+    assert_eq!(committed(&target).await, -1);
 }

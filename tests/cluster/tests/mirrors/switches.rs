@@ -10,8 +10,8 @@ use strom_testkit::Cluster;
 use tempfile::TempDir;
 
 use super::{
-    COPYING, MIRROR, PROMOTE, PROMOTED, REVERT, TOPIC, alter, forwarding_target, partitions, read, source,
-    switch, write,
+    COPYING, DIVERGED, MIRROR, PROMOTE, PROMOTED, REVERT, TOPIC, alter, forwarding_target, partitions, read,
+    source, switch, write,
 };
 
 const PROMOTE_WHEN_QUIET: i8 = 10;
@@ -74,4 +74,52 @@ async fn a_refused_batch_stops_the_reverse_copy_until_the_source_accepts_it() {
     limit_batches(&source, "5000").await;
     switch(&target, REVERT, COPYING).await;
     assert_eq!(read(&target).await, read(&source).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_source_refuses_a_batch_that_would_get_another_offset() {
+    let (folder, source) = (TempDir::new().unwrap(), source().await);
+    let target = forwarding_target(&source, &folder).await;
+    switch(&target, PROMOTE, PROMOTED).await;
+    write(&target, batch(&["first"])).await;
+    until("the record is copied back", || async {
+        (partitions(&target).await?[0].source_end_offset == 1).then_some(())
+    })
+    .await;
+    write(&source, batch(&["direct"])).await;
+    assert_eq!(write(&target, batch(&["second"])).await, 1);
+    until("the partition has diverged", || async {
+        (partitions(&target).await?[0].state == DIVERGED).then_some(())
+    })
+    .await;
+    assert_eq!(
+        read(&source).await[0],
+        [(0, "first".to_owned()), (1, "direct".to_owned())]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_are_deleted_only_after_they_are_copied_back() {
+    let (folder, source) = (TempDir::new().unwrap(), source().await);
+    let target = forwarding_target(&source, &folder).await;
+    switch(&target, PROMOTE, PROMOTED).await;
+    let file = folder.path().join(format!("{MIRROR}.properties"));
+    let connection = fs::read(&file).unwrap();
+    fs::remove_file(&file).unwrap();
+    wait_detail(&target, "cannot read").await;
+    let of_producer = |sequence| sequenced(1 << 50, 0, sequence, &["value"]);
+    write(&target, of_producer(0)).await;
+    let mut new = RawClient::connect(&target.bootstrap()).await;
+    assert_eq!(delete_records(&mut new, TOPIC, 0, -1).await.1, REQUEST_TIMED_OUT);
+    assert_eq!(list_offset(&mut new, TOPIC, 0, -2).await.offset, 0);
+
+    fs::write(&file, connection).unwrap();
+    until("the record is deleted", || async {
+        let mut new = RawClient::connect(&target.bootstrap()).await;
+        (delete_records(&mut new, TOPIC, 0, -1).await == (1, NONE)).then_some(())
+    })
+    .await;
+    assert_eq!(read(&source).await[0], [(0, "value".to_owned())]);
+    switch(&target, REVERT, COPYING).await;
+    assert_eq!(write(&target, of_producer(1)).await, 1);
 }

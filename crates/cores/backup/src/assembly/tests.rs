@@ -31,6 +31,7 @@ fn segment(base_offset: Offset, end_offset: Offset, leader_epoch: i32) -> Remote
         object_len: 1_100,
         newest_ms: 0,
         has_gaps: false,
+        batches_crc: None,
     }
 }
 

@@ -368,6 +368,7 @@ impl World {
         let (at, mut effects) = (
             LeaderTime {
                 hold: strom_types::ExpiryHold::None,
+                kept_from: Offset::MAX,
                 now,
                 wall,
                 timestamp: wall,

@@ -28,6 +28,8 @@ const COINCIDENCE_MS: u64 = 30_000;
 const RECOVERY_MS: u64 = 120_000;
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    let compacted = facts.compacted_dead_letter_topics.iter();
+    findings.extend(compacted.map(|topic| compacted_dead_letters(topic)));
     for group in &facts.groups {
         let pace = group.pace();
         let is_blocked = pace != Pace::Stopped && add_blocked_group(facts, group, findings);
@@ -123,6 +125,15 @@ fn dead_letters(group: &GroupFacts) -> Option<Finding> {
         .evidence
         .extend(group.dead_letter_failures.iter().map(|failure| sentence(failure)));
     (!finding.evidence.is_empty()).then_some(finding)
+}
+
+fn compacted_dead_letters(topic: &str) -> Finding {
+    let subject = Subject::Topic {
+        name: topic.to_owned(),
+    };
+    Finding::new(Warning, DeadLetters, subject, format!("Dead-letter topic {topic} is compacted"))
+        .symptom("It keeps only the last letter of each key, and refuses letters without a key.")
+        .advice("Set its cleanup.policy to delete, together with a retention.ms that keeps the letters that you need.")
 }
 
 fn expired(facts: &Facts, group: &GroupFacts) -> Option<Finding> {

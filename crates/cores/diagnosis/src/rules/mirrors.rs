@@ -84,7 +84,7 @@ fn diverged(mirror: &MirrorFacts) -> Option<Finding> {
                 "The source cluster does not get the new records of {}.",
                 listed(&mirror.diverged_topics)
             ))
-            .advice("Move all producers and consumers that still use the source cluster.")
+            .advice("Move all producers and consumers that still use the source cluster. Then strom mirror append-late appends the records that only the source cluster has.")
     })
 }
 
@@ -95,8 +95,8 @@ fn late(mirror: &MirrorFacts) -> Option<Finding> {
                 "The source cluster got {} after the promotion.",
                 quantity(mirror.late_records, "record")
             ))
-            .symptom("This cluster does not have them.")
-            .advice("Find the producers that still write there, and stop them.")
+            .symptom("The mirror does not copy them.")
+            .advice("Find the producers that still write there, and stop them. Then strom mirror append-late appends the records that are still missing here. This finding stays until you delete the mirror.")
     })
 }
 

@@ -7,6 +7,7 @@ use strom_types::{AppendToken, TopicId};
 
 use super::groups::Groups;
 use crate::context::Step;
+use crate::effect::Effect;
 use crate::group::GroupKind;
 use crate::record::{Record, ShareGroupRecord};
 
@@ -54,9 +55,19 @@ impl Groups {
             else {
                 continue;
             };
-            self.with_share_group(step, group, |group, _| match is_committed {
-                true => group.partitions.commit(Some(token), *partition, value.clone()),
-                false => group.partitions.revert(token, *partition),
+            self.with_share_group(step, group, |group, cx| {
+                if !is_committed {
+                    return group.partitions.revert(token, *partition);
+                }
+                let replaced = group.partitions.commit(Some(token), *partition, value.clone());
+                let records = replaced.map_or(0, |state| state.dead_letters_dropped_by(value.as_deref()));
+                if records > 0 {
+                    cx.effects.push(Effect::DeadLettersDropped {
+                        group: Arc::clone(&group.id),
+                        partition: *partition,
+                        records: records.unsigned_abs(),
+                    });
+                }
             });
         }
     }

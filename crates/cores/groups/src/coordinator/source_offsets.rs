@@ -4,22 +4,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strom_types::Offset;
-
 use super::Coordinator;
 use super::expiry::RECORDS_PER_APPEND;
 use super::groups::Groups;
 use crate::appends::Waiter;
 use crate::context::Step;
 use crate::event::TopicPartition;
-use crate::record::{OffsetKey, Record};
+use crate::record::{OffsetKey, Record, SourceOffsetValue};
 
 /// By group. They are not part of their groups, because earlier releases delete groups without knowing of them.
 #[derive(Debug, Default)]
-pub(super) struct SourceOffsets(BTreeMap<Arc<str>, BTreeMap<OffsetKey, Offset>>);
+pub(super) struct SourceOffsets(BTreeMap<Arc<str>, BTreeMap<OffsetKey, SourceOffsetValue>>);
 
 impl SourceOffsets {
-    pub(super) fn apply(&mut self, key: &OffsetKey, offset: Option<Offset>) {
+    pub(super) fn apply(&mut self, key: &OffsetKey, offset: Option<SourceOffsetValue>) {
         let offsets = self.0.entry(Arc::clone(&key.group)).or_default();
         match offset {
             Some(offset) => offsets.insert(key.clone(), offset),
@@ -30,14 +28,14 @@ impl SourceOffsets {
         }
     }
 
-    fn get(&self, key: &OffsetKey) -> Option<Offset> {
+    fn get(&self, key: &OffsetKey) -> Option<SourceOffsetValue> {
         self.0.get(&key.group)?.get(key).copied()
     }
 }
 
 impl Coordinator {
     /// What [`crate::Event::StoreSourceOffsets`] has stored for a group that exists.
-    pub fn source_offsets(&self, group_id: &str) -> Vec<(OffsetKey, Offset)> {
+    pub fn source_offsets(&self, group_id: &str) -> Vec<(OffsetKey, SourceOffsetValue)> {
         let stored = self.groups.source_offsets.0.get(group_id);
         let stored = stored.filter(|_| self.groups.contains(group_id));
         stored.cloned().into_iter().flatten().collect()
@@ -50,7 +48,7 @@ impl Groups {
         &mut self,
         step: &mut Step<'_>,
         group_id: &str,
-        offsets: Vec<(TopicPartition, Offset)>,
+        offsets: Vec<(TopicPartition, SourceOffsetValue)>,
     ) {
         let Some(group) = self.get(group_id) else {
             return;

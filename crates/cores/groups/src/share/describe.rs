@@ -35,6 +35,8 @@ pub struct SharePartitionOffset {
     pub leader_epoch: LeaderEpoch,
     /// Number of records above the start offset that the group has finished with.
     pub finished_count: i64,
+    /// Number of records that wait for their dead letters.
+    pub archiving_count: i64,
 }
 
 impl ShareGroup {
@@ -83,6 +85,7 @@ impl ShareGroup {
                 start_offset: state.start_offset,
                 leader_epoch: state.leader_epoch,
                 finished_count: state.finished_count(),
+                archiving_count: state.archiving_count(Offset::MAX),
             })
         });
         offsets.collect()

@@ -153,20 +153,22 @@ impl SharePartitions {
     }
 
     /// The change is committed, or was read from the log. Earlier writes of the partition have ended.
+    /// Returns the state that it replaces.
     pub(crate) fn commit(
         &mut self,
         token: Option<AppendToken>,
         partition: TopicIdPartition,
         state: Option<Arc<SharePartitionState>>,
-    ) {
+    ) -> Option<Arc<SharePartitionState>> {
         let known = self.partitions.entry(partition).or_default();
         known
             .writing
             .retain(|(writing, _)| token.is_some_and(|token| *writing > token));
         let bytes = |state: Option<&Arc<SharePartitionState>>| state.map_or(0, |state| state.bytes());
         self.bytes = (self.bytes + bytes(state.as_ref())).saturating_sub(bytes(known.committed.as_ref()));
-        known.committed = state;
+        let replaced = std::mem::replace(&mut known.committed, state);
         self.drop_if_empty(partition);
+        replaced
     }
 
     /// The append is definitely not in the log.

@@ -439,6 +439,9 @@ impl Runner {
                 let result = if marker.committed { "commit" } else { "abort" };
                 format!("  append {token}: {result} {id}/{epoch}")
             }
+            Effect::DeadLettersDropped { group, records, .. } => {
+                format!("  {group}: {records} letters dropped")
+            }
             Effect::Transition {
                 group,
                 from,

@@ -13,8 +13,8 @@ use strom_proto::v1::config_op::Kind;
 use strom_types::{BrokerId, ErrorCode, TRANSACTION_STATE_TOPIC};
 
 use super::{
-    CommandError, Context, Reply, broken, refuse, schema_registry, setting_votes, tiered_storage,
-    topic_history,
+    CommandError, Context, Reply, broken, dead_letters, refuse, schema_registry, setting_votes,
+    tiered_storage, topic_history,
 };
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::bulk_change::Event;
@@ -244,6 +244,7 @@ fn check(
         }
         ConfigResource::Topic(id) => {
             let name = image.topic(*id).map_or("", |topic| &*topic.name);
+            dead_letters::check_compaction(image, configs, *id, [before, after])?;
             check_not_restored(&changed).and_then(|()| check_backed_up(name, &changed))
         }
         ConfigResource::ClientMetrics(_)

@@ -7,7 +7,7 @@ use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 use strom_types::{ErrorCode, TopicId};
 
-use super::{CommandError, Context, Reply, broken, refuse, schema_registry, trash};
+use super::{CommandError, Context, Reply, broken, dead_letters, refuse, schema_registry, trash};
 use crate::batch_builder::MetadataBatchBuilder;
 use crate::features::{BACKUP_LEVEL, PENDING_DELETIONS_LEVEL};
 use crate::image::{Image, ImageError, RemovedTopicImage, TopicImage, pending_deletion_record};
@@ -37,7 +37,10 @@ pub(super) fn delete_topics(
             topic_id: named.topic_id.clone(),
             error: None,
         };
-        let deletable = |topic| schema_registry::check_deletion(&base, topic).map(|()| topic);
+        let deletable = |topic| {
+            dead_letters::check_deletion(&base, topic, |id| named_times.get(&id) == Some(&1))?;
+            schema_registry::check_deletion(&base, topic).map(|()| topic)
+        };
         match find(&base, named).and_then(deletable) {
             Ok(topic) if named_times.get(&topic.id) == Some(&1) => {
                 result.name = topic.name.to_string();

@@ -262,7 +262,7 @@ fn delete(builder: &mut MetadataBatchBuilder, mirror: &str) -> Result<(), Comman
             more => format!(" and {more} more"),
         };
         return Err(invalid(format!(
-            "These topics are still copied: {listed}{more}. Promote, fail over or delete them first."
+            "These topics are still copied: {listed}{more}. Promote them or fail them over first."
         )));
     }
     let name = mirror.to_owned();

@@ -3,6 +3,7 @@
 mod brokers;
 mod configs;
 mod controllers;
+mod dead_letters;
 mod directories;
 mod features;
 mod mirror_settings;

@@ -195,7 +195,7 @@ impl MirrorCopy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{MirrorRules, SourceExtent};
+    use crate::{BatchIdentity, CopyPosition, MirrorRules, SourceExtent, SourceRecords};
 
     const LEADER: SourceLeader = SourceLeader { broker: 1, epoch: 0 };
 
@@ -242,5 +242,47 @@ mod tests {
             .unwrap_err();
         assert_eq!(direct_at(&mut copy, at(6), 112), 2);
         assert_eq!(direct_at(&mut copy, at(30), 113), 3);
+    }
+
+    #[test]
+    fn a_whole_window_of_forwarded_writes_is_fetched_before_the_first_is_replicated() {
+        let fetches = |has_write: bool| {
+            let mut copy =
+                MirrorCopy::new(Mono(0), MirrorGoal::Copy, None, MirrorRules::default()).forwarding(Mono(0));
+            if has_write {
+                copy.begin_forward(ForwardId::default(), LEADER, true);
+            }
+            (0..10).position(|end| {
+                let log = CopyPosition {
+                    start: 0,
+                    end,
+                    high_watermark: 0,
+                    stable_end: 0,
+                    has_open_transaction: false,
+                };
+                let waits = copy.next_fetch(Mono(0), &log, LEADER).is_none();
+                let batch = BatchIdentity {
+                    base_offset: end,
+                    last_offset: end,
+                    record_count: 1,
+                    crc: 0,
+                    has_delete_horizon: false,
+                    producer: None,
+                };
+                let fetched = SourceRecords {
+                    leader: LEADER,
+                    extent: SourceExtent {
+                        start: 0,
+                        end: end + 1,
+                    },
+                    first: Some(batch),
+                    may_be_left_out: false,
+                    next_offset: end + 1,
+                };
+                copy.on_fetched(Mono(0), &log, &fetched, &mut Vec::new());
+                waits
+            })
+        };
+        assert_eq!([false, true].map(fetches), [Some(2), Some(5)]);
     }
 }

@@ -8,6 +8,9 @@ use thiserror::Error;
 use super::forwarding::LAG_MAX;
 use super::{CopyPosition, MirrorCopy, MirrorGoal, SourceExtent};
 
+/// A reverse copy that is further behind is reported. Its pause after a leader change is much shorter.
+const REVERSE_LAG_MAX: Duration = Duration::from_secs(60);
+
 /// Why a copy cannot continue.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum MirrorFailure {
@@ -36,7 +39,7 @@ pub enum MirrorFailure {
     Refused { offset: Offset, code: ErrorCode },
     #[error(
         "the source has compacted offset {offset} while this copy was behind for longer than delete.retention.ms, so \
-         it may keep deleted keys or aborted records; copy the topic again with `strom mirror recopy --force`"
+         it may keep deleted keys or aborted records; copy the topic again with `strom mirror recopy`"
     )]
     Compacted { offset: Offset },
 }
@@ -95,6 +98,11 @@ pub struct MirrorStatus {
 }
 
 impl MirrorStatus {
+    /// Whether records have waited so long to be copied back that an operator must know. They fill the disks.
+    pub fn is_reverse_copy_stuck(&self) -> bool {
+        self.reverse_lag.is_some_and(|records| records > 0) && self.lag > REVERSE_LAG_MAX
+    }
+
     pub(crate) fn plus_counts(self, earlier: &MirrorStatus) -> Self {
         MirrorStatus {
             direct: self.direct + earlier.direct,
@@ -183,5 +191,23 @@ mod tests {
         let status = |seconds| copy.status(Mono(0) + Duration::from_secs(seconds), &log);
         assert!(status(10).is_lag_unknown && !status(11).is_lag_unknown);
         assert_eq!(status(11).lag, Duration::from_secs(11));
+    }
+
+    #[test]
+    fn a_reverse_copy_is_stuck_if_records_wait_for_a_minute() {
+        let reverse = crate::ReverseCopy::new(Mono(0), 5, Mono(0), MirrorRules::default());
+        let is_stuck = |(seconds, end)| {
+            let log = CopyPosition {
+                start: 0,
+                end,
+                high_watermark: end,
+                stable_end: end,
+                has_open_transaction: false,
+            };
+            reverse
+                .status(Mono(0) + Duration::from_secs(seconds), &log)
+                .is_reverse_copy_stuck()
+        };
+        assert_eq!([(61, 6), (60, 6), (61, 5)].map(is_stuck), [true, false, false]);
     }
 }

@@ -12,8 +12,6 @@ use super::{
 
 /// Members at the source that have been gone for less than this may only be restarting.
 const RESTART_MAX: Duration = Duration::from_secs(30);
-/// A group may run at the source without an answer showing it. Only an outage of this length justifies that risk.
-const OUTAGE_MIN: Duration = Duration::from_secs(30);
 
 /// What the members of a group wait for.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -48,18 +46,15 @@ pub enum GroupWait {
     Offsets(String),
     #[error("its configs ({0})")]
     Configs(String),
-    #[error("the source ({0})")]
+    #[error("the source ({0}). If it is gone, fail all topics over or delete the mirror")]
     Source(String),
 }
 
-/// Why the source has not returned the state of a group.
-#[derive(Clone, Debug)]
-pub struct SourceSilence {
-    pub reason: String,
-    /// The source's last complete list of groups lacks this group.
-    pub is_unlisted: bool,
-    /// Time since the source last answered any request about groups, also with an error.
-    pub outage: Duration,
+impl GroupWait {
+    /// Whether a member that waits must give up its work. Otherwise it may be admitted in a moment.
+    pub fn locks_out(&self) -> bool {
+        !matches!(self, Self::FirstCheck | Self::Coordinator | Self::MembersHere)
+    }
 }
 
 impl GroupMode {
@@ -82,13 +77,13 @@ impl GroupTopics {
 
 impl<K: Ord + Clone> GroupTracker<K> {
     /// A group that begins without its last offsets could skip records, or still run at the source. So it must have run
-    /// here last, or have lost the source. After the promotion of all topics, it may also be unknown at the source.
+    /// here last, or have lost the source.
     pub fn admit_without_source(
         &self,
         mode: GroupMode,
         here: &GroupHere<K>,
         topics: GroupTopics,
-        silence: SourceSilence,
+        reason: String,
     ) -> Result<(), GroupWait> {
         let scope = topics.scope(0, false);
         if scope.role == TopicRole::FailedOver {
@@ -97,14 +92,9 @@ impl<K: Ord + Clone> GroupTracker<K> {
         if !here.has_members {
             mode.check_standby(here.side, scope)?;
         }
-        let has_copies = topics.here > Some(TopicRole::Outside);
-        let is_unlisted = silence.is_unlisted && silence.outage >= OUTAGE_MIN;
-        // The source may have been switched off on purpose. That must not block all new groups.
-        let is_promoted = topics.mirror == TopicRole::Promoted;
-        match here.side {
-            GroupSide::Here if self.overtaken_at.is_none() => Ok(()),
-            GroupSide::Source if is_promoted && is_unlisted && !has_copies => Ok(()),
-            _ => Err(GroupWait::Source(silence.reason)),
+        match self.has_run_here_last(here) {
+            true => Ok(()),
+            false => Err(GroupWait::Source(reason)),
         }
     }
 

@@ -43,6 +43,14 @@ impl<K: Ord + Clone> OffsetCopy<K> {
     }
 }
 
+impl<K: Ord> GroupHere<K> {
+    /// Whether the group could continue in a partition that begins at `start`. Otherwise `auto.offset.reset` would
+    /// apply, which may skip all records. So the source's offset is then copied without waiting for the group's output.
+    pub fn has_valid_offset(&self, key: &K, start: Option<Offset>) -> bool {
+        self.offsets.get(key).is_some_and(|offset| Some(*offset) >= start)
+    }
+}
+
 impl<K: Ord + Clone> GroupTracker<K> {
     fn is_stale(&self, now: Mono) -> bool {
         self.refreshed_at.is_none_or(|at| now.since(at) >= REFRESH_AFTER)
@@ -62,7 +70,9 @@ impl<K: Ord + Clone> GroupTracker<K> {
     ) -> impl Iterator<Item = (&'a K, SourceCommit, Offset)> {
         let is_stale = self.is_stale(now);
         facts.source.offsets.iter().filter_map(move |(key, commit)| {
-            let position = commit.position_here()?;
+            let position = commit
+                .position_here()
+                .filter(|_| !self.superseded.contains_key(key))?;
             let has_ranges = facts.source.ranges.contains_key(key) || self.ranges.contains_key(key);
             (is_stale || has_ranges || facts.here.offsets.get(key) != Some(&position))
                 .then_some((key, *commit, position))
@@ -134,6 +144,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     pub fn record_copy(&mut self, now: Mono, facts: &GroupFacts<K>, copy: &OffsetCopy<K>) {
         self.ranges.retain(|key, _| !copy.commits.contains_key(key));
         self.ranges.extend(copy.ranges.clone());
+        self.uncopied.extend(copy.uncopied.iter().cloned());
         // Otherwise a reset in a partition that was left out would be forgotten.
         if !copy.lacks_ends {
             self.record_source(&facts.source.offsets);

@@ -1,6 +1,7 @@
 //! Tests of the decisions for groups. Each group reads one partition.
 
 mod moves;
+mod resets;
 
 use std::time::Duration;
 
@@ -155,31 +156,23 @@ fn a_new_coordinator_does_not_take_a_restart_for_the_end() {
 #[test]
 fn few_groups_begin_without_the_source() {
     let cases = [
-        // mode, side, its topics here, all topics, seconds of silence after a list without it → begins
-        (ReadOnly, Source, None, Following, None, false),
-        (ReadOnly, Source, None, Following, Some(3_600), false),
-        (ReadOnly, Source, None, Promoted, None, false),
-        (ReadOnly, Source, None, Promoted, Some(29), false),
-        (ReadOnly, Source, None, Promoted, Some(30), true),
-        (ReadOnly, Source, Some(Promoted), Promoted, Some(30), false),
-        (ReadOnly, Source, Some(FailedOver), Following, None, true),
-        (ReadOnly, Here, Some(Following), Following, None, true),
-        (Forwarding, Returned, Some(Promoted), Promoted, None, false),
-        (Standby, Source, None, Following, Some(30), false),
-        (Standby, Source, None, FailedOver, None, true),
-        (Standby, Here, Some(Following), Following, None, false),
-        (Standby, Here, Some(Outside), Following, None, true),
+        // mode, side, its topics here, all topics → begins
+        (ReadOnly, Source, None, Following, false),
+        (ReadOnly, Source, None, Promoted, false),
+        (ReadOnly, Source, Some(Promoted), Promoted, false),
+        (ReadOnly, Source, Some(FailedOver), Following, true),
+        (ReadOnly, Here, Some(Following), Following, true),
+        (Forwarding, Returned, Some(Promoted), Promoted, false),
+        (Standby, Source, None, Following, false),
+        (Standby, Source, None, FailedOver, true),
+        (Standby, Here, Some(Following), Following, false),
+        (Standby, Here, Some(Outside), Following, true),
     ];
     for case in cases {
-        let (mode, side, here, mirror, seconds, begins) = case;
-        let silence = SourceSilence {
-            reason: String::new(),
-            is_unlisted: seconds.is_some(),
-            outage: Duration::from_secs(seconds.unwrap_or(3_600)),
-        };
+        let (mode, side, here, mirror, begins) = case;
         let group = group(mode, side, None, 0).here;
         let admitted =
-            Tracker::default().admit_without_source(mode, &group, topics(here, None, mirror), silence);
+            Tracker::default().admit_without_source(mode, &group, topics(here, None, mirror), String::new());
         assert_eq!(admitted.is_ok(), begins, "{case:?}");
     }
 }
@@ -394,13 +387,10 @@ fn a_silent_source_does_not_end_a_run_there() {
     for mode in [Forwarding, Standby] {
         let (mut tracker, mut facts) = (Tracker::default(), running(Some(40), 40, 0));
         let admits = |tracker: &Tracker, here: &GroupHere<u8>| {
-            let silence = SourceSilence {
-                reason: String::new(),
-                is_unlisted: false,
-                outage: Duration::from_secs(3_600),
-            };
             let topics = topics(Some(Following), None, Following);
-            tracker.admit_without_source(mode, here, topics, silence).is_ok()
+            tracker
+                .admit_without_source(mode, here, topics, String::new())
+                .is_ok()
         };
         assert!(admits(&tracker, &facts.here));
         facts.source.members = 1;

@@ -82,6 +82,17 @@ impl<K: Ord> SourceEnds<K> {
     }
 }
 
+impl<K: Ord + Display> SourceEnds<K> {
+    /// Keeps the ends that the copies have yet to reach. `current` are newer ends, which show truncations and deletions.
+    /// `progress` returns `None` for a partition that the mirror does not copy from the source.
+    pub fn retain_uncopied(&mut self, current: &Self, progress: impl Fn(&K) -> Option<CopyProgress>) {
+        self.0.retain(|key, end| {
+            *end = end.iter().copied().chain(current.get(key)).min();
+            progress(key).is_some_and(|copy| copy.check(key, *end).is_err())
+        });
+    }
+}
+
 /// The copy of a partition that a group may have written.
 #[derive(Clone, Copy, Debug)]
 pub struct CopyProgress {

@@ -232,15 +232,21 @@ fn a_transaction_that_waits_for_the_promotion_is_reported() {
 }
 
 #[test]
-fn records_are_needed_until_they_are_copied_back_or_the_reverse_copy_ends() {
+fn records_are_kept_until_they_are_copied_back_or_a_disk_is_full() {
     let mut gate = Bench::forwarding(&[]).gate;
+    gate.set_copies_back(true);
+    assert_eq!(gate.kept_from(), Offset::MAX, "the source has all records");
     gate.set_role(MirrorRole::Promoted(10), EPOCH);
-    assert_eq!(gate.reverse_start(), None, "after a failover");
-    gate.set_copies_back(EPOCH, true);
-    assert_eq!(gate.reverse_start(), Some(10));
     gate.set_copied_back(EPOCH, 25);
-    assert_eq!(gate.reverse_start(), Some(25));
-    gate.hold(EPOCH, true);
+    assert_eq!(gate.kept_from(), 25);
+    gate.set_lacks_room(EPOCH, true);
+    assert_eq!(gate.kept_from(), Offset::MAX);
     gate.close(EPOCH);
-    assert_eq!(gate.reverse_start(), None);
+    assert_eq!(
+        gate.kept_from(),
+        10,
+        "the next leadership has not asked the source yet"
+    );
+    gate.set_copies_back(false);
+    assert_eq!(gate.kept_from(), Offset::MAX, "after a failover");
 }

@@ -274,6 +274,7 @@ impl World {
         };
         let at = LeaderTime {
             hold: strom_types::ExpiryHold::None,
+            kept_from: Offset::MAX,
             now: self.now,
             wall,
             timestamp: wall,

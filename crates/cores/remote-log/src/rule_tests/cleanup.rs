@@ -180,3 +180,18 @@ fn a_hold_keeps_expired_segments_and_their_objects() {
     let removed = deleted(&bench.pass(DELETE_DELAY));
     assert!(removed.contains(&manifest_id(4, 8).into()) && removed.contains(&segment(0, 10).id.into()));
 }
+
+#[test]
+fn segments_expire_only_after_a_mirror_has_copied_them_back() {
+    let mut bench = led(&[(0, 40)], local(40, 40));
+    bench.at.kept_from = 25;
+    let effects = bench.step(Event::ConfigChanged(Config {
+        retention_bytes: Some(0),
+        ..config(RemoteMode::Enabled)
+    }));
+    assert_eq!(written(&effects).unwrap().log_start, 20);
+    bench.finish_write();
+    bench.at.kept_from = 40;
+    let effects = bench.pass(Duration::from_secs(10));
+    assert_eq!(written(&effects).unwrap().log_start, 40);
+}

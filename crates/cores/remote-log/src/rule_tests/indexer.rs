@@ -35,13 +35,14 @@ fn indexer(base_offset: Offset, end_offset: Offset) -> SegmentIndexer {
 }
 
 #[test]
-fn intact_records_of_another_segment_do_not_match() {
+fn a_segment_without_a_checksum_is_matched_by_offsets_and_timestamps() {
     let read = |timestamps: &[i64]| {
         let mut indexer = indexer(10, 12);
         indexer.push(&batch(10, 1, timestamps, 10)).unwrap();
         indexer
     };
-    let (_, uploaded) = read(&[500, 700]).finish(SegmentState::default()).unwrap();
+    let (_, mut uploaded) = read(&[500, 700]).finish(SegmentState::default()).unwrap();
+    uploaded.segment.batches_crc = None;
     assert!(read(&[500, 700]).matches(&uploaded.segment));
     assert!(!read(&[500, 701]).matches(&uploaded.segment));
     assert!(!read(&[700]).matches(&uploaded.segment));
@@ -204,6 +205,47 @@ fn a_segment_is_recovered_from_the_end_of_its_object() {
         batches[0].len() as u64..uploaded.segment.records_len
     );
     let recovered = tail.into_segment(uploaded.segment.id, batches[1].clone(), WallMs(NOW_MS));
+    let other = SegmentId {
+        uuid: Uuid::from_u128(1),
+        ..uploaded.segment.id
+    };
+    let tail = parse(object).unwrap();
+    assert_eq!(tail.into_segment(other, batches[1].clone(), WallMs(NOW_MS)), None);
     uploaded.segment.has_gaps = true;
     assert_eq!(recovered, Some(uploaded));
+}
+
+/// The results have the same size, offsets, newest timestamp, first batch and last batch.
+fn with_middle_batch(epoch: i32, timestamp: i64) -> SegmentIndexer {
+    let mut indexer = indexer(10, 14);
+    indexer.push(&batch(10, 1, &[5], 10)).unwrap();
+    indexer.push(&batch(11, epoch, &[9, timestamp], 10)).unwrap();
+    indexer.push(&batch(13, 2, &[9], 10)).unwrap();
+    indexer
+}
+
+#[test]
+fn the_checksum_covers_the_records_and_leader_epochs_of_all_batches() {
+    let (_, uploaded) = with_middle_batch(1, 6).finish(SegmentState::default()).unwrap();
+    let segment = RemoteSegment::from_proto(&uploaded.segment.to_proto()).unwrap();
+    assert!(with_middle_batch(1, 6).matches(&segment));
+    assert!(!with_middle_batch(1, 7).matches(&segment));
+    assert!(!with_middle_batch(2, 6).matches(&segment));
+}
+
+#[test]
+fn the_footer_of_another_upload_is_refused() {
+    let (own, uploaded) = with_middle_batch(1, 6).finish(SegmentState::default()).unwrap();
+    let (other, _) = with_middle_batch(1, 7).finish(SegmentState::default()).unwrap();
+    let released = Bytes::from(SegmentFooter::default().encode());
+    let mut segment = uploaded.segment;
+    assert!(segment.decode_footer(&own).is_ok());
+    assert_eq!(segment.decode_footer(&other), Err(FormatError::OtherSegment));
+    assert_eq!(segment.decode_footer(&released), Err(FormatError::OtherSegment));
+
+    // A release before 0.5 has written the manifest.
+    segment.batches_crc = None;
+    assert!(segment.decode_footer(&own).is_ok() && segment.decode_footer(&released).is_ok());
+    segment.id.uuid = Uuid::from_u128(1);
+    assert_eq!(segment.decode_footer(&own), Err(FormatError::OtherSegment));
 }

@@ -18,6 +18,8 @@ use crate::subject::Subject;
 
 /// Every batch lists the highest id of each context.
 const CONTEXTS_MAX: usize = 1000;
+/// The highest id of a context never falls, so an import must leave room for new ids and for many skips.
+const IMPORTED_ID_MAX: i32 = 2_000_000_000;
 
 pub(super) fn register(call: Call<'_>, subject: &Subject) -> Outcome {
     call.check(Operation::Write, subject)?;
@@ -153,6 +155,12 @@ fn import(
     id: i32,
 ) -> Result<SchemaVersion, RegistryError> {
     call.check_cluster(Operation::Alter)?;
+    if id > IMPORTED_ID_MAX.max(call.ids().highest(&subject.context)) && !call.flag("force") {
+        return Err(RegistryError::NotPermitted(format!(
+            "The id {id} could use up the ids of its context, because new ids stay above it even after its deletion. \
+             Add force=true to import it anyway."
+        )));
+    }
     let is_plain = is_plain_text(&request.schema);
     candidate.check_import(is_plain)?;
     let versions = &call.registry.versions;

@@ -48,3 +48,22 @@ fn patterns_beyond_the_limit_are_refused_unless_the_subject_has_them_already() {
     assert_eq!(register(&mut topic, "a", &request("second")), 200);
     assert_eq!(topic.registry.unparsable_schemas(&|| false).unwrap().len(), 2);
 }
+
+#[test]
+fn an_id_is_ambiguous_if_the_source_has_or_will_have_another_schema_for_it() {
+    let mut source = Topic::new();
+    source.append(stored("orders", 1, 7, &avro_record("a")));
+    for (subject, id, field, expected) in [
+        ("own", 7, "a", 0),
+        ("own", 7, "b", 1),
+        ("own", 8, "b", 1),
+        // The first id after a takeover.
+        ("own", 10_008, "b", 0),
+        (":.x:own", 7, "b", 0),
+    ] {
+        let mut own = Topic::new();
+        own.append(stored(subject, 1, id, &avro_record(field)));
+        let ambiguous = own.registry.ambiguous_ids(&source.registry);
+        assert_eq!(ambiguous.len(), expected, "{subject} {id} {field}");
+    }
+}

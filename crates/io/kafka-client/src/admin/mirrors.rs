@@ -1,9 +1,7 @@
 //! Mirrors of other clusters. Only Strom has these requests.
 
-use std::time::Duration;
-
 use strom_kafka_codec::ByteStr;
-use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorPartition};
+use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 use strom_kafka_codec::messages::{
     AlterMirrorRequest, AlterMirrorResponse, ApiVersionsRequest, ApiVersionsResponse, DescribeMirrorsRequest,
     DescribeMirrorsResponse,
@@ -114,14 +112,6 @@ impl CopyState {
     }
 }
 
-/// For how long the partition's leader has observed the source for direct writes. `None` = unknown, for example because
-/// the broker or the gateway is older.
-pub fn observed_for(partition: &MirrorPartition) -> Option<Duration> {
-    u64::try_from(partition.observed_ms)
-        .ok()
-        .map(Duration::from_millis)
-}
-
 impl Client {
     /// Changes a mirror. With `validate_only`, only checks whether that is possible.
     pub async fn alter_mirror(
@@ -131,6 +121,26 @@ impl Client {
         names: &MirroredNames,
         validate_only: bool,
     ) -> Result<(), KafkaError> {
+        self.request_mirror_action(mirror, action, names, validate_only)
+            .await
+            .map(drop)
+    }
+
+    /// Fails unless each broker reaches the source of a mirror. Returns their user there, if all log in with the password
+    /// of the same one. Needs [`MIRROR_CHECKS_LEVEL`].
+    pub async fn check_mirror_source(&self, mirror: &str) -> Result<Option<String>, KafkaError> {
+        let names = MirroredNames::default();
+        let response = self.request_mirror_action(mirror, MirrorAction::CheckSource, &names, true);
+        Ok(response.await?.source_user.map(String::from))
+    }
+
+    async fn request_mirror_action(
+        &self,
+        mirror: &str,
+        action: MirrorAction,
+        names: &MirroredNames,
+        validate_only: bool,
+    ) -> Result<AlterMirrorResponse, KafkaError> {
         let subject = format!("mirror {mirror}");
         let texts = |texts: &[String]| texts.iter().map(|text| ByteStr::from(text.clone())).collect();
         let build = |_: i16, deadline: Deadline| AlterMirrorRequest {
@@ -162,8 +172,7 @@ impl Client {
         let failure = |response: &AlterMirrorResponse| {
             KafkaError::from_code(&subject, response.error_code, response.error_message.as_deref())
         };
-        self.request_ok(Target::Any, &subject, build, failure).await?;
-        Ok(())
+        self.request_ok(Target::Any, &subject, build, failure).await
     }
 
     /// Whether the cluster is a Strom cluster with at least this level of `strom.version`.

@@ -12,7 +12,7 @@ use strom_kafka_codec::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DeleteShareGroupOffsetsRequest,
     DeleteShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
 };
-use strom_types::{DEAD_LETTER_FAILURE_PREFIX, Offset};
+use strom_types::{DEAD_LETTER_FAILURE_PREFIX, DEAD_LETTERS_WAITING, Offset};
 use uuid::Uuid;
 
 use super::groups::SHARE;
@@ -28,6 +28,8 @@ pub struct ShareProgress {
     pub lag: Option<i64>,
     /// A sentence about why records wait for the dead-letter topic. Only Strom reports it.
     pub dead_letter_failure: Option<String>,
+    /// Whether records wait for their dead letters, with or without a failure.
+    pub has_waiting_letters: bool,
 }
 
 /// What a cluster reports for a partition that a share group has read.
@@ -100,6 +102,7 @@ pub async fn share_progress(
                 start_offset: known(partition.start_offset),
                 lag: known(partition.lag),
                 dead_letter_failure: failure.map(str::to_owned),
+                has_waiting_letters: failure.is_some() || message == Some(DEAD_LETTERS_WAITING),
             };
             (
                 TopicPartition::new(&topic.topic_name, partition.partition_index),

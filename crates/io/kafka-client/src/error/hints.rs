@@ -61,13 +61,17 @@ fn topic_hint(code: E) -> Option<&'static str> {
 
 fn coordinator_hint(code: E) -> Option<&'static str> {
     Some(match code {
-        E::NonEmptyGroup => "stop the group's members first; `strom group describe` lists them",
+        E::NonEmptyGroup => {
+            "stop the group's members first; `strom group describe` lists them. If a mirror copies the group, stop it in \
+             the source cluster too, and delete a group or its offsets there first"
+        }
         E::GroupSubscribedToTopic => {
             "stop the members that read the topic first; `strom group describe --members` lists them"
         }
         E::GroupIdNotFound => "`strom group list` shows all groups",
         E::UnknownMemberId | E::IllegalGeneration => {
-            "the group has active members; stop them first (`strom group describe` lists them)"
+            "the group has active members; stop them first (`strom group describe` lists them). If a mirror copies the \
+             group, they may be in the source cluster"
         }
         E::CoordinatorNotAvailable | E::CoordinatorLoadInProgress | E::NotCoordinator => {
             "its partition of __consumer_offsets or __transaction_state may have no leader yet; `strom topic describe` shows the leaders"

@@ -303,7 +303,8 @@ impl<'a> Producer<'a> {
     }
 }
 
-async fn request_producer_id(client: &Client) -> Result<(ProducerId, ProducerEpoch), KafkaError> {
+/// A new id for an idempotent producer.
+pub async fn request_producer_id(client: &Client) -> Result<(ProducerId, ProducerEpoch), KafkaError> {
     let subject = "requesting a producer id";
     let build = |_: i16, _: Deadline| InitProducerIdRequest {
         transactional_id: None,

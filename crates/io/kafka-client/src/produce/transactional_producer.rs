@@ -5,33 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use strom_kafka_codec::ByteStr;
-use strom_kafka_codec::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use strom_kafka_codec::messages::{
-    EndTxnRequest, EndTxnResponse, InitProducerIdRequest, InitProducerIdResponse, ProduceRequest,
+    EndTxnRequest, EndTxnResponse, InitProducerIdRequest, InitProducerIdResponse,
 };
 use strom_records::BatchBuilder;
-use strom_types::{ErrorCode, ProducerEpoch, ProducerId};
+use strom_types::{ProducerBatch, ProducerEpoch, ProducerId};
 
+use super::single_batch::write_batch;
 use crate::{Client, Deadline, KafkaError, Target, TopicPartition};
 
 /// The transaction of a killed process blocks read_committed consumers for this long.
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
-const ACKS_ALL: i16 = -1;
-/// A record of the batch causes these errors. Nothing was written.
-const RECORD_REFUSALS: [ErrorCode; 3] = [
-    ErrorCode::InvalidRecord,
-    ErrorCode::MessageTooLarge,
-    ErrorCode::RecordListTooLarge,
-];
-/// After any other retriable error, the batch may be in the log.
-const DEFINITE_RETRIES: [ErrorCode; 4] = [
-    ErrorCode::ConcurrentTransactions,
-    ErrorCode::CoordinatorLoadInProgress,
-    ErrorCode::LeaderNotAvailable,
-    ErrorCode::NotEnoughReplicas,
-];
 
 pub struct TransactionalProducer<'a> {
     client: &'a Client,
@@ -91,7 +76,13 @@ impl<'a> TransactionalProducer<'a> {
     ) -> Result<Result<(), KafkaError>, KafkaError> {
         let sequence = self.sequences.get(key).copied().unwrap_or(0);
         let next = sequence.saturating_add(batch.count());
-        match self.produce(key, batch, sequence).await {
+        let producer = ProducerBatch {
+            id: ProducerId(self.id),
+            epoch: ProducerEpoch(self.epoch),
+            sequence,
+        };
+        let written = write_batch(self.client, key, batch, producer, Some(&self.transactional_id)).await;
+        match written {
             Ok(Ok(())) => {
                 self.sequences.insert(key.clone(), next);
                 Ok(Ok(()))
@@ -105,76 +96,6 @@ impl<'a> TransactionalProducer<'a> {
         // If the abort fails as well, the transaction times out.
         let _ = Box::pin(self.end(false)).await;
         cause
-    }
-
-    async fn produce(
-        &self,
-        key: &TopicPartition,
-        batch: BatchBuilder,
-        sequence: i32,
-    ) -> Result<Result<(), KafkaError>, KafkaError> {
-        let subject = format!("producing to {key}");
-        let batch = batch.producer(ProducerId(self.id), ProducerEpoch(self.epoch), sequence);
-        let batch = batch.transactional(true).build();
-        let batch = batch.map_err(|error| KafkaError::Records(subject.clone(), error.to_string()))?;
-        let deadline = self.client.deadline();
-        let mut retries = self.client.retries(&subject, deadline);
-        let mut is_unwritten = true;
-        loop {
-            // The leader recognizes a repeated batch by its sequence number.
-            let Err(error) = self.write_once(key, &batch, &subject, deadline).await else {
-                return Ok(Ok(()));
-            };
-            let code = error.code();
-            if is_unwritten && code.is_some_and(|code| RECORD_REFUSALS.contains(&code)) {
-                return Ok(Err(error));
-            }
-            is_unwritten &= code.is_some_and(|code| DEFINITE_RETRIES.contains(&code));
-            retries.pause(error).await?;
-        }
-    }
-
-    async fn write_once(
-        &self,
-        key: &TopicPartition,
-        batch: &Bytes,
-        subject: &str,
-        deadline: Deadline,
-    ) -> Result<(), KafkaError> {
-        let failure = |code: ErrorCode| KafkaError::Server {
-            subject: subject.to_owned(),
-            code,
-            message: None,
-        };
-        let topic = self.client.topic(&key.topic).await?;
-        let leader = topic
-            .partitions
-            .get(&key.partition)
-            .map_or(-1, |partition| partition.leader);
-        if leader < 0 {
-            return Err(failure(ErrorCode::LeaderNotAvailable));
-        }
-        let request = ProduceRequest {
-            transactional_id: Some(ByteStr::from(self.transactional_id.clone())),
-            acks: ACKS_ALL,
-            timeout_ms: deadline.remaining_ms(),
-            topic_data: vec![TopicProduceData {
-                name: ByteStr::from(topic.name),
-                partition_data: vec![PartitionProduceData {
-                    index: key.partition,
-                    records: Some(batch.clone()),
-                }],
-                ..Default::default()
-            }],
-        };
-        let connection = self.client.broker(leader, deadline).await?;
-        let response = connection.call(deadline, |_| request).await?;
-        let result = response
-            .responses
-            .first()
-            .and_then(|topic| topic.partition_responses.first());
-        let result = result.ok_or_else(|| failure(ErrorCode::UnknownServerError))?;
-        KafkaError::check(subject, result.error_code, result.error_message.as_deref())
     }
 
     async fn end(&mut self, committed: bool) -> Result<(), KafkaError> {

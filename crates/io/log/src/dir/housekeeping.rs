@@ -11,7 +11,6 @@ use strom_locks::{Condvar, Mutex};
 use super::Inner;
 use super::purging::PurgeBackoff;
 use crate::error::{LogError, is_out_of_handles};
-use crate::format::first_batches::{self, FIRST_BATCHES_FILE};
 use crate::format::leader_epoch_checkpoint::{EPOCH_FILE, EPOCH_FILE_BYTES_MAX, LeaderEpochCheckpoint};
 use crate::format::log_checkpoint::{CHECKPOINT_FILE, Checkpoint};
 use crate::log::shared::DirShared;
@@ -280,9 +279,10 @@ impl Inner {
                 return true;
             };
             let file = bytes.and_then(|bytes| LeaderEpochCheckpoint::decode_for(id, &bytes));
+            let start = self.checkpoint.lock().logs.get(&id).map(|entry| entry.log_start);
             file.is_some_and(|file| {
                 file.checkpoint_seq >= shared.checkpoints.loaded_seq()
-                    && file.recovery_cap.or(file.log_start).or(file.reset_at).is_some()
+                    && (file.recovery_cap.or(file.reset_at).is_some() || file.log_start > start)
             })
         })
     }
@@ -301,20 +301,14 @@ impl Inner {
     ) -> Result<(), LogError> {
         let _turn = self.checkpoint_file.lock();
         let removed = self.removed.lock().clone();
-        let (first_batches, bytes) = {
+        let bytes = {
             let mut checkpoint = self.checkpoint.lock();
             change(&mut checkpoint);
-            let bytes = checkpoint.encode();
-            (first_batches::encode(&checkpoint, &bytes), bytes)
+            checkpoint.encode()
         };
         let path = shared.path.join(CHECKPOINT_FILE);
         replace_file(&*shared.storage, &path, &bytes, true)
             .map_err(|error| LogError::io("write", &path, error))?;
-        // Logs open without this file, so a full disk must not fail the checkpoint.
-        let path = shared.path.join(FIRST_BATCHES_FILE);
-        if let Err(error) = replace_file(&*shared.storage, &path, &first_batches, false) {
-            tracing::warn!(path = %path.display(), %error, "cannot record the first batches of segments");
-        }
         self.removed.lock().retain(|id| !removed.contains(id));
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! Marks survive a kill completely, survive a power loss as far as they were written, and never belong to another log.
 
+use strom_types::TopicId;
+
 use super::*;
 use crate::FaultStorage;
 
@@ -65,6 +67,25 @@ fn lowered_marks_survive_any_power_loss() {
         assert_eq!(after.end_of(id(2)), Some(100));
         assert!([None, Some(0)].contains(&after.end_of(id(3))), "{seed}");
     }
+}
+
+#[test]
+fn a_first_batch_is_read_back_until_its_log_is_truncated_or_deleted() {
+    let disk = FaultStorage::default();
+    let ends = on(&disk);
+    let batches = [(1, 0, 0), (2, Offset::MAX, u32::MAX), (3, 7, 7), (4, 7, 7)];
+    for (n, base, crc) in batches {
+        ends.record_first_batch(id(n), Some(FirstBatch::new(base, crc)));
+    }
+    ends.write();
+    ends.lower(id(3), 7);
+    assert!(ends.forget(id(4)));
+    ends.write();
+    let after = on(&disk.after_kill());
+    let crcs = batches.map(|(n, base, _)| after.first_batch_of(id(n))?.crc_in(base));
+    assert_eq!(crcs, [Some(0), Some(u32::MAX), None, None]);
+    assert_eq!(after.first_batch_of(id(1)).unwrap().crc_in(1), None);
+    assert!(after.marked_logs().is_empty());
 }
 
 #[test]

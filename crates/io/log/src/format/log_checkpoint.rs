@@ -10,7 +10,6 @@ use strom_types::{LeaderEpoch, Offset, TopicIdPartition};
 
 use crate::checksummed_text::{number, verified_lines, with_checksum};
 use crate::error::LogError;
-use crate::format::first_batches::{self, FIRST_BATCHES_FILE};
 use crate::segment::LogPosition;
 use crate::storage::{Storage, read_file};
 
@@ -31,8 +30,6 @@ pub(crate) struct CheckpointEntry {
     /// The epochs include the journal of epoch starts up to this sequence.
     pub(crate) journal_seq: u64,
     pub(crate) size_bytes: u64,
-    /// Of the segment with the recovery point. It is stored in [its own file](super::first_batches).
-    pub(crate) first_batch_crc: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -98,7 +95,6 @@ fn decode_entry(line: &str) -> Option<(TopicIdPartition, CheckpointEntry)> {
         latest_epoch,
         journal_seq,
         size_bytes,
-        first_batch_crc: None,
     };
     (sane && fields.next().is_none()).then_some((id, entry))
 }
@@ -109,22 +105,17 @@ pub(crate) fn read_checkpoint(
     path: &Path,
     seq_min: u64,
 ) -> Result<Option<Checkpoint>, LogError> {
-    let first_batches = read_file(storage, &path.join(FIRST_BATCHES_FILE), CHECKPOINT_BYTES_MAX);
     let path = path.join(CHECKPOINT_FILE);
     let bytes = read_file(storage, &path, CHECKPOINT_BYTES_MAX)
         .map_err(|error| LogError::io("read", &path, error))?;
     let Some(bytes) = bytes else {
         return Ok(Some(Checkpoint::default()));
     };
-    let Some(mut checkpoint) = Checkpoint::decode(&bytes).filter(|checkpoint| checkpoint.seq >= seq_min)
-    else {
+    let checkpoint = Checkpoint::decode(&bytes).filter(|checkpoint| checkpoint.seq >= seq_min);
+    if checkpoint.is_none() {
         tracing::warn!(path = %path.display(), "the log checkpoint is damaged: every log is checked in full");
-        return Ok(None);
-    };
-    if let Ok(Some(first_batches)) = first_batches {
-        first_batches::decode_into(&mut checkpoint, &bytes, &first_batches);
     }
-    Ok(Some(checkpoint))
+    Ok(checkpoint)
 }
 
 /// The contents are not those of Kafka's file with this name: they have topic ids instead of names.
@@ -173,7 +164,6 @@ mod tests {
             latest_epoch: LeaderEpoch(-1),
             journal_seq: 4,
             size_bytes: 2_000,
-            first_batch_crc: None,
         };
         let logs = [(id(1), entry.clone()), (id(2), entry)].into_iter().collect();
         let checkpoint = Checkpoint { seq: 8, logs };

@@ -134,6 +134,7 @@ impl Checkpointer<'_> {
         }
         let old = self.log.files.take_old_segments(&mut state);
         state.checkpoint_dirty |= state.has_old_segments();
+        self.log.files.record_first_batch(&state);
         let entry = self.log.files.entry(&state);
         drop(state);
         old.discard(&self.log.files);
@@ -206,9 +207,6 @@ impl LogFiles {
     }
 
     fn entry(&self, state: &LogState) -> CheckpointEntry {
-        let recovery = state.offsets.durable;
-        let mut segments = state.segments.iter().filter(|_| recovery.position > 0);
-        let segment = segments.rfind(|segment| segment.base_offset == recovery.segment_base);
         CheckpointEntry {
             topic: self.topic.clone(),
             // Includes a new log start that is still being made durable, since its caller may learn of it before this
@@ -219,11 +217,10 @@ impl LogFiles {
                 .log_start
                 .unwrap_or(0)
                 .max(state.offsets.start),
-            recovery,
+            recovery: state.offsets.durable,
             latest_epoch: state.epochs.latest(),
             journal_seq: state.epoch_file.journal_seq,
             size_bytes: state.segments.iter().map(|segment| segment.size).sum(),
-            first_batch_crc: segment.and_then(|segment| segment.first_batch_crc),
         }
     }
 }

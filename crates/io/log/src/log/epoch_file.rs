@@ -145,7 +145,8 @@ impl LogState {
             epochs: epochs.clone(),
             checkpoint_seq: seq,
             recovery_cap,
-            log_start,
+            // Also if the checkpoint has it. If that file is lost, deleted records must not return.
+            log_start: log_start.or(Some(self.offsets.start).filter(|start| *start > 0)),
             reset_at,
             journal_seq: self.epoch_file.journal_seq,
             cleaned: self.cleaned.up_to(recovery_cap.unwrap_or(Offset::MAX)),

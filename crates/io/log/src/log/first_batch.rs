@@ -5,8 +5,9 @@ use bytes::Bytes;
 use strom_records::{BatchHeader, HEADER_LEN};
 use strom_types::Offset;
 
-use super::LogState;
+use super::{LogFiles, LogState};
 use crate::batch_reader::BatchReader;
+use crate::durable_offsets::FirstBatch;
 use crate::storage::StorageFile;
 
 pub(super) const OTHER_RECORDS: &str = "the segment's file has other records than this log wrote";
@@ -27,6 +28,22 @@ pub(super) fn other_first_batch(file: &dyn StorageFile, known: Option<u32>) -> O
 /// `false` if the segment's first batch is unknown.
 pub(super) fn has_other_records(file: &dyn StorageFile, known: Option<u32>) -> bool {
     known.is_some() && other_first_batch(file, known).is_some()
+}
+
+impl LogFiles {
+    /// Records the first batch of the segment with the durable offset in `flushed-ends`.
+    pub(super) fn record_first_batch(&self, state: &LogState) {
+        let durable = state.offsets.durable;
+        let segment = state
+            .segments
+            .iter()
+            .rfind(|segment| segment.base_offset == durable.segment_base);
+        let crc = segment
+            .and_then(|segment| segment.first_batch_crc)
+            .filter(|_| durable.position > 0);
+        let batch = crc.map(|crc| FirstBatch::new(durable.segment_base, crc));
+        self.dir.durable_offsets.record_first_batch(self.id, batch);
+    }
 }
 
 impl LogState {

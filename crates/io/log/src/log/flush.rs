@@ -172,6 +172,7 @@ impl LogFiles {
     pub(super) fn record_durable_offset(&self, state: &mut LogState) -> Offset {
         let durable = state.offsets.durable.offset;
         self.dir.durable_offsets.record(self.id, durable);
+        self.record_first_batch(state);
         state.checkpoint_dirty = true;
         state.assert_order();
         durable

@@ -86,17 +86,13 @@ impl LogLoader<'_> {
         let checkpointed_epoch = entry
             .filter(|_| recovery.is_some())
             .map(|entry| entry.latest_epoch);
-        // A truncation removes the seal, which would show that the segment was rewritten since the checkpoint.
-        let first_batch_crc = entry
-            .filter(|_| point.is_some() && update.recovery_cap.is_none())
-            .and_then(|entry| entry.first_batch_crc);
         let known = KnownEnds {
             trusted,
             trusted_epoch: checkpointed_epoch.filter(|epoch| *epoch != LeaderEpoch::NONE),
             fsynced,
-            first_batch_crc,
         };
         self.check_sealed_segments(state, fsynced)?;
+        self.check_active_segment(state)?;
         self.scan(state, point, known)?;
         if state.offsets.end < state.offsets.start {
             // The crash also lost records that had already been deleted. The log is empty and begins at its start

@@ -285,7 +285,9 @@ impl LogRepair<'_> {
             segment.first_batch_crc = Some(crc);
         }
         state.checkpoint_dirty = true;
-        Ok(())
+        files.record_first_batch(&state);
+        drop(state);
+        files.dir.durable_offsets.sync_lowered()
     }
 
     /// `None` if no written segment has the offset.

@@ -106,6 +106,7 @@ impl Truncation<'_> {
         state.epochs = epochs;
         let (dropped, removed) = state.cut_to(end, index);
         self.files.dir.release(dropped);
+        self.files.record_first_batch(state);
         self.fill_gap(state, log_end, gap_epoch);
         state.assert_order();
         if file.is_none() && state.lacks_sync() {

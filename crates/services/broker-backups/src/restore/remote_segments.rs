@@ -239,6 +239,7 @@ mod tests {
             object_len: 100,
             newest_ms: 0,
             has_gaps: false,
+            batches_crc: None,
         };
         let last = last_segment(&store, &[("segment", segment)], false).await;
         assert!(last.unwrap().is_none());

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use strom_backup_reader::StoredRecords;
+use strom_backup_reader::{StoredRecords, refuse_other_segment};
 use strom_broker_core::remote_log::manifests::{ManifestReader, is_unreadable};
 use strom_broker_core::remote_log::{RemoteStorage, SegmentBatches};
 use strom_log::snapshot_stable_offset;
@@ -176,6 +176,8 @@ impl ObjectRestore<'_> {
     }
 
     async fn append_slice(&self, slice: &SegmentSlice) -> Result<(), RestoreError> {
+        let name = self.source.folder.name(slice.segment.id.into());
+        refuse_other_segment(&self.source.store, &name, &slice.segment).await?;
         let mut reader = batches_of(&self.source, slice);
         while let Some(batches) = reader.next_batches().await? {
             let (from, mut parts) = (

@@ -11,7 +11,7 @@ use strom_groups::{
 use strom_kafka_codec::{DecodeError, EncodeError};
 use strom_records::{ControlMarker, MarkerKind};
 use strom_types::{ExpiryHold, GROUP_METADATA_TOPIC, Mono, ProducerEpoch, ProducerId};
-use tracing::info;
+use tracing::{info, warn};
 
 use super::metrics::GroupMetrics;
 use super::records;
@@ -102,6 +102,14 @@ impl GroupCore {
                         self.metrics.committed(committed.count());
                     }
                     effects.push(Effect::Reply { request, reply });
+                }
+                GroupEffect::DeadLettersDropped {
+                    group,
+                    partition,
+                    records,
+                } => {
+                    warn!(%group, topic_id = %partition.topic_id, partition = partition.partition, records, "a reset or a deletion has dropped records that waited for their dead letters");
+                    self.metrics.figures().dead_letters_lost.inc_by(records);
                 }
                 GroupEffect::Transition {
                     group,

@@ -31,6 +31,8 @@ pub struct GroupFigures {
     pub share_rebalances: Gauge,
     pub streams_rebalances: Gauge,
     pub offset_commits: Gauge,
+    /// The leaders of share partitions also count here, and register it.
+    pub dead_letters_lost: Counter,
     expired_sessions: Counter,
 }
 

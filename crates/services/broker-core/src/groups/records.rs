@@ -7,7 +7,9 @@ mod streams;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use strom_groups::{GroupMetadataValue, MemberMetadata, OffsetCommitValue, OffsetKey, Record};
+use strom_groups::{
+    GroupMetadataValue, MemberMetadata, OffsetCommitValue, OffsetKey, Record, SourceOffsetValue,
+};
 use strom_kafka_codec::coordinator::{self as wire, RecordKey};
 use strom_kafka_codec::{ByteStr, DecodeError, EncodeError, versioned};
 use strom_types::{LeaderEpoch, TopicId, WallMs};
@@ -27,7 +29,7 @@ const NO_TIMESTAMP: i64 = -1;
 /// the value is that of an offset. Kafka's tools and earlier releases skip types that they do not know.
 const TRASHED_OFFSET_TYPE: i16 = 1001;
 /// The record type of a group's offsets in the source cluster of a mirror. The key continues with the offset's own key,
-/// and the value is an int64.
+/// and the value is an int64 and a boolean.
 const SOURCE_OFFSET_TYPE: i16 = 1002;
 
 /// Fails if a string is too long for its field.
@@ -45,7 +47,10 @@ pub(super) fn encode(record: &Record) -> Result<KeyValue, EncodeError> {
                 &encode_offset_key(key)?,
             ]
             .concat();
-            let value = offset.map(|offset| Bytes::copy_from_slice(&offset.to_be_bytes()));
+            let value = offset.map(|value| {
+                let offset = value.offset.to_be_bytes().into_iter();
+                Bytes::from_iter(offset.chain([u8::from(value.is_superseded)]))
+            });
             (Bytes::from(key), value)
         }
         Record::GroupMetadata { group, value } => (encode_group_key(group)?, Some(encode_group(value)?)),
@@ -187,8 +192,14 @@ fn trashed_record(mut key: Bytes, value: Option<&Bytes>) -> Result<Record, Decod
 }
 
 fn source_offset_record(mut key: Bytes, value: Option<&Bytes>) -> Result<Record, DecodeError> {
-    let offset = value.map(|value| value.clone().try_get_i64()).transpose();
-    let offset = key.try_get_i16().and(offset);
+    let offset = value.cloned().map(|mut value| {
+        let offset = value.try_get_i64()?;
+        value.try_get_u8().map(|flag| SourceOffsetValue {
+            offset,
+            is_superseded: flag != 0,
+        })
+    });
+    let offset = key.try_get_i16().and(offset.transpose());
     let offset = offset.map_err(|_| DecodeError::Invalid("source offset"))?;
     let key: wire::OffsetCommitKey = wire::decode_key(key)?;
     Ok(Record::SourceOffset {

@@ -5,7 +5,7 @@ use strom_replication::{Event, RoleKind};
 use strom_types::{ErrorCode, Offset};
 
 use super::waiters::DeletionProgress;
-use super::{Deletion, Inner, Partition};
+use super::{Deletion, Inner, Partition, ReverseHold};
 use crate::broker_context::PartitionEvent;
 use crate::remote_log::RemotePartition;
 
@@ -72,6 +72,9 @@ impl LogStartMover<'_> {
         let offset = if offset == -1 { high_watermark } else { offset };
         if !(0..=high_watermark).contains(&offset) {
             return Err(ErrorCode::OffsetOutOfRange);
+        }
+        if ReverseHold(partition).keeps_records_before(&inner, offset) {
+            return Err(ErrorCode::RequestTimedOut);
         }
         if partition.log.remote().deleted_end() < offset {
             if !inner.config.remote_log.is_readable() {

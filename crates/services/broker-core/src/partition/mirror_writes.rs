@@ -65,13 +65,12 @@ impl MirrorWrites {
         self.gate.role()
     }
 
-    /// The first offset that retention and compaction should keep for a reverse copy. The live cluster comes first, so a
-    /// full disk ends that.
-    pub(super) fn kept_from(&self, log: &Log) -> Offset {
-        let start = self.gate.reverse_start();
-        start
-            .filter(|_| !log.tiered().disk_is_full())
-            .unwrap_or(Offset::MAX)
+    pub(super) fn kept_from(&self) -> Offset {
+        self.gate.kept_from()
+    }
+
+    pub(super) fn set_copies_back(&mut self, copies_back: bool) {
+        self.gate.set_copies_back(copies_back);
     }
 
     pub(super) fn admit_marker(
@@ -159,13 +158,13 @@ impl Partition {
         batch: &ValidatedBatch,
     ) -> Result<(LeaderEpoch, WriteAdmission), ErrorCode> {
         let leader_epoch = self.admit_append(inner, batch)?;
-        inner.check_condition(batch, leader_epoch, || self.log.local().log_end_offset())?;
+        let log_end = || self.log.local().log_end_offset();
+        inner.check_condition(batch, leader_epoch, log_end)?;
         let last_batch_of = |id| self.log.local().last_batch_of(id).map_err(|error| error.code());
         let header = write_header(&batch.batch.header);
-        Ok((
-            leader_epoch,
-            inner.mirror.gate.admit(leader_epoch, &header, last_batch_of)?,
-        ))
+        let admission = inner.mirror.gate.admit(leader_epoch, &header, last_batch_of)?;
+        admission.check_offset_stamp(batch.batch.header.partition_leader_epoch, log_end)?;
+        Ok((leader_epoch, admission))
     }
 
     fn append_released(&self, mut inner: MutexGuard<'_, Inner>, released: Vec<WaitingWrite>) {
@@ -218,10 +217,10 @@ impl MirrorLog<'_> {
         mirror.gate.set_copied_back(self.leader_epoch, end);
     }
 
-    /// See [`WriteGate::set_copies_back`].
-    pub fn set_copies_back(&self, copies_back: bool) {
+    /// See [`WriteGate::set_lacks_room`].
+    pub fn set_lacks_room(&self, lacks_room: bool) {
         let mirror = &mut self.partition.inner.lock().mirror;
-        mirror.gate.set_copies_back(self.leader_epoch, copies_back);
+        mirror.gate.set_lacks_room(self.leader_epoch, lacks_room);
     }
 
     /// See [`WriteGate::take_refused_transaction`].

@@ -1,11 +1,10 @@
 //! Requests about offsets: ListOffsets and OffsetsForLeaderEpoch.
 
-use strom_log::Log;
 use strom_mirror::MirrorRole;
 use strom_replication::EpochEnd;
 use strom_types::{ErrorCode, LeaderEpoch, Offset};
 
-use super::{Inner, Partition, UnifiedLog};
+use super::{Partition, UnifiedLog};
 
 /// Kafka's special timestamps (`ListOffsetsRequest`).
 const LATEST: i64 = -1;
@@ -180,12 +179,5 @@ impl Partition {
         let is_loaded = self.log.local().is_loaded();
         let stable = is_loaded.then(|| self.log.last_stable_offset(end).ok())??;
         Some(stable.min(self.compaction_holds.end().unwrap_or(stable)))
-    }
-}
-
-impl Inner {
-    /// The end of the records that neither replication nor a reverse copy needs unchanged.
-    fn released_end(&self, log: &Log) -> Offset {
-        self.replica.deletable_end().min(self.mirror.kept_from(log))
     }
 }

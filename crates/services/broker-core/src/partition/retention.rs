@@ -12,8 +12,6 @@ use crate::broker_context::BrokerContext;
 const BACKUP_DELAY_MS: i64 = 3_600_000;
 /// But at most for this fraction of `retention.ms`, and for this fraction of `retention.bytes`.
 const BACKUP_DELAY_FRACTION: u8 = 4;
-/// A reverse copy may double the retention, or extend it by this time if that is more.
-const REVERSE_DELAY_MS_MIN: i64 = 3_600_000;
 /// Deletes all segments up to a given offset.
 const KEEP_NOTHING: Retention = Retention {
     ms: None,
@@ -31,14 +29,13 @@ struct RetentionLimits {
     unconfirmed_end: Offset,
     /// What is deleted even if it is not uploaded for a backup yet.
     keep_at_most: Option<Retention>,
-    /// The records from this offset on are not copied back to the source of a mirror yet, so they are kept longer.
-    kept_from: Offset,
     /// Only complete segments can be uploaded, so the active one is completed when all its records are due.
     needs_upload: bool,
     /// `local.retention.ms` of a tiered log, which also applies to the time of a segment's last write. So a record with
     /// a timestamp in the future does not keep uploaded segments on the disks (KAFKA-20609).
     last_write_ms_max: Option<i64>,
-    high_watermark: Offset,
+    /// Replication or a reverse copy needs the records from this offset on.
+    released_end: Offset,
     hold: ExpiryHold,
 }
 
@@ -85,14 +82,14 @@ impl RetentionLimits {
         if !leads || hold == ExpiryHold::All || !deletes_records(config, inner.mirror.role().is_mirroring()) {
             return RetentionLimits::default();
         }
-        let high_watermark = inner.replica.deletable_end();
+        let released_end = inner.released_end(&log.local());
         let keep = retention(config, is_tiered);
         // Without these records, the backup would have a gap. But the live cluster comes first.
         let store_works = context.remote_storage().is_some_and(|storage| storage.works());
         let can_wait = store_works && !log.local().tiered().disk_is_full();
         let backed_up_end = log.remote().backed_up_end().filter(|_| can_wait);
         let remote_end = backed_up_end.unwrap_or_else(|| log.remote().local_deletion_end());
-        let unconfirmed_end = high_watermark.min(remote_end);
+        let unconfirmed_end = released_end.min(remote_end);
         RetentionLimits {
             keep,
             end: match is_tiered {
@@ -101,10 +98,9 @@ impl RetentionLimits {
             },
             unconfirmed_end,
             keep_at_most: backed_up_end.map(|_| with_backup_delay(keep)),
-            kept_from: inner.mirror.kept_from(&log.local()),
             needs_upload: is_tiered || backed_up_end.is_some(),
             last_write_ms_max: keep.ms.filter(|_| is_tiered),
-            high_watermark,
+            released_end,
             hold,
         }
     }
@@ -130,8 +126,7 @@ impl RetentionLimits {
     fn prepare(&self, log: &Log, now: WallMs) -> Result<bool, LogError> {
         let may_be_due = log.may_be_due(self.keep, now)?;
         if may_be_due && self.needs_upload {
-            log.tiered()
-                .roll_if_expired(self.keep, self.high_watermark, now)?;
+            log.tiered().roll_if_expired(self.keep, self.released_end, now)?;
         }
         Ok(may_be_due)
     }
@@ -144,7 +139,7 @@ impl RetentionLimits {
         let end = log.tiered().expired_by_last_write(keep_ms, now)?;
         if let Some(end) = end {
             log.tiered()
-                .roll_if_expired(KEEP_NOTHING, end.min(self.high_watermark), now)?;
+                .roll_if_expired(KEEP_NOTHING, end.min(self.released_end), now)?;
         }
         Ok(end)
     }
@@ -153,22 +148,15 @@ impl RetentionLimits {
     /// [`expired_by_last_write`](Self::expired_by_last_write).
     fn retain(&self, log: &Log, expired_end: Option<Offset>, now: WallMs) -> Option<Offset> {
         let expired_end = expired_end.filter(|_| self.last_write_ms_max.is_some());
-        let deletions = self.deletions(expired_end).into_iter();
+        let deletions = [
+            Some((self.keep, self.end)),
+            self.keep_at_most.map(|keep| (keep, self.released_end)),
+            expired_end.map(|end| (KEEP_NOTHING, end.min(self.end))),
+        ];
+        let deletions = deletions.into_iter().flatten();
         deletions
             .filter_map(|(keep, end)| log.retain(keep, end, now))
             .max()
-    }
-
-    /// Each retention that applies, and the offset below which it does.
-    fn deletions(&self, expired_end: Option<Offset>) -> Vec<(Retention, Offset)> {
-        let overdue = self.keep_at_most.map(|keep| (keep, self.high_watermark));
-        let mut deletions = Vec::new();
-        for (keep, end) in [Some((self.keep, self.end)), overdue].into_iter().flatten() {
-            deletions.push((keep, end.min(self.kept_from)));
-            deletions.extend((self.kept_from < end).then(|| (with_reverse_delay(keep), end)));
-        }
-        deletions.extend(expired_end.map(|end| (KEEP_NOTHING, end.min(self.end).min(self.kept_from))));
-        deletions
     }
 }
 
@@ -190,13 +178,6 @@ fn retention(config: &TopicConfig, is_tiered: bool) -> Retention {
     }
 }
 
-fn with_reverse_delay(keep: Retention) -> Retention {
-    Retention {
-        ms: keep.ms.map(|ms| ms.saturating_add(ms.max(REVERSE_DELAY_MS_MIN))),
-        bytes: keep.bytes.map(|bytes| bytes.saturating_mul(2)),
-    }
-}
-
 fn with_backup_delay(keep: Retention) -> Retention {
     let more_bytes = |bytes: u64| bytes.saturating_add(bytes / u64::from(BACKUP_DELAY_FRACTION));
     let delay_ms = |ms: i64| BACKUP_DELAY_MS.min(ms / i64::from(BACKUP_DELAY_FRACTION));
@@ -209,36 +190,6 @@ fn with_backup_delay(keep: Retention) -> Retention {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn records_that_are_not_copied_back_are_kept_longer() {
-        let deletions = |kept_from| {
-            let keep = Retention {
-                ms: Some(1_000),
-                bytes: Some(500),
-            };
-            let limits = RetentionLimits {
-                keep,
-                end: 100,
-                kept_from,
-                ..RetentionLimits::default()
-            };
-            let deletions = limits.deletions(Some(90)).into_iter();
-            Vec::from_iter(deletions.map(|(keep, end)| (keep.ms, keep.bytes, end)))
-        };
-        assert_eq!(
-            deletions(Offset::MAX),
-            [(Some(1_000), Some(500), 100), (None, Some(0), 90)]
-        );
-        assert_eq!(
-            deletions(40),
-            [
-                (Some(1_000), Some(500), 40),
-                (Some(3_601_000), Some(1_000), 100),
-                (None, Some(0), 40)
-            ]
-        );
-    }
 
     #[test]
     fn only_local_copies_of_a_mirror_expire() {

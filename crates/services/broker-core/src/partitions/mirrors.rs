@@ -7,8 +7,18 @@ use strom_mirror::MirrorRole;
 use strom_types::TopicIdPartition;
 
 use super::Partitions;
+use crate::partition::{Partition, ReverseHold};
 
-pub(super) fn mirror_role(mirrors: &Mirrors, key: TopicIdPartition) -> MirrorRole {
+pub(super) fn apply_mirror(mirrors: &Mirrors, partition: &Partition) {
+    let key = partition.key();
+    let has_way_back = mirrors.topic(key.topic_id).is_some_and(|topic| {
+        !topic.is_failed_over && !matches!(topic.partition(key.partition), MirrorPartitionState::Diverged(..))
+    });
+    ReverseHold(partition).set_copies_back(has_way_back && mirrors.forwards_writes(key.topic_id));
+    partition.set_mirror_role(mirror_role(mirrors, key));
+}
+
+fn mirror_role(mirrors: &Mirrors, key: TopicIdPartition) -> MirrorRole {
     match mirrors.partition(key).map(MirrorPartitionState::promoted_offset) {
         None => MirrorRole::None,
         Some(Some(offset)) => MirrorRole::Promoted(offset),
@@ -33,7 +43,7 @@ impl Partitions {
             for &partition in partitions {
                 let key = TopicIdPartition::new(id, partition);
                 if let Some(partition) = self.get(key) {
-                    partition.set_mirror_role(mirror_role(mirrors, key));
+                    apply_mirror(mirrors, &partition);
                 }
             }
         }

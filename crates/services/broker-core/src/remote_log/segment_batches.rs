@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use strom_object_store::{Error, ObjectStore};
-use strom_records::{Batch, BatchHeader, BatchIter};
+use strom_records::{Batch, BatchIter};
 use strom_remote_log::{PartitionFolder, RemoteSegment, SegmentFooter, SegmentIndexer, Upload};
 use strom_types::Offset;
 
@@ -37,7 +37,9 @@ impl SegmentBatches {
             .footer_range()
             .map_err(|error| self.damaged(&error))?;
         let bytes = self.store.get_range(&self.name, range).await?;
-        SegmentFooter::decode(&bytes).map_err(|error| self.damaged(&error))
+        self.segment
+            .decode_footer(&bytes)
+            .map_err(|error| self.damaged(&error))
     }
 
     /// `None` at the end of the object, which may be after the segment's end offset.
@@ -63,6 +65,9 @@ impl SegmentBatches {
                     .push(&batch.bytes)
                     .map_err(|error| self.damaged(&error))?;
             }
+            if self.checked.records_len() >= end && self.segment.batches_crc.is_some() {
+                self.check_all_records()?;
+            }
             if !batches.is_empty() {
                 return Ok(Some(batches));
             }
@@ -70,18 +75,21 @@ impl SegmentBatches {
         Err(self.damaged(&format!("the batch at position {position} is incomplete")))
     }
 
-    /// `local` has some of the segment's batches from a replica's disk. Another log's object can match the manifest, but not these.
-    pub async fn verify(mut self, local: &[BatchHeader]) -> Result<(), Error> {
-        self.footer().await?;
-        while let Some(batches) = self.next_batches().await? {
-            let is_foreign = |batch: &Batch| local.iter().any(|local| contradicts(&batch.header, local));
-            if batches.iter().any(is_foreign) {
-                return Err(self.damaged(&"its records are not those of the local log"));
-            }
+    /// Fails unless the object is the one that was uploaded. If the store itself notices damage, the footer proves that.
+    pub async fn verify(mut self) -> Result<(), Error> {
+        // The footer still has the checksum if an older release has dropped it from the manifest.
+        self.segment.batches_crc = self.footer().await?.batches_crc;
+        if self.store.has_checksums() {
+            return Ok(());
         }
+        while self.next_batches().await?.is_some() {}
+        self.check_all_records()
+    }
+
+    fn check_all_records(&self) -> Result<(), Error> {
         match self.checked.matches(&self.segment) {
             true => Ok(()),
-            false => Err(self.damaged(&"its records are not those that the manifest describes")),
+            false => Err(self.damaged(&"its records are not those that were uploaded")),
         }
     }
 
@@ -93,9 +101,59 @@ impl SegmentBatches {
     }
 }
 
-/// Either replica may have given up damaged records. They leave an empty batch or a transaction marker, which is not compared.
-fn contradicts(remote: &BatchHeader, local: &BatchHeader) -> bool {
-    let is_whole = |batch: &BatchHeader| batch.record_count > batch.last_offset_delta && !batch.is_control();
-    let overlaps = (remote.base_offset..remote.next_offset()).contains(&local.base_offset);
-    overlaps && is_whole(remote) && is_whole(local) && remote.crc != local.crc
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use strom_records::{BatchBuilder, NewRecord};
+    use strom_remote_log::{SegmentId, SegmentState};
+    use strom_types::{LeaderEpoch, TopicId, TopicIdPartition};
+    use uuid::Uuid;
+
+    use super::*;
+
+    /// The records and the footer of a segment with one value.
+    fn upload(value: u8) -> (Bytes, Bytes, RemoteSegment) {
+        let id = SegmentId {
+            base_offset: 0,
+            leader_epoch: LeaderEpoch(1),
+            uuid: Uuid::from_u128(value.into()),
+        };
+        let (mut batch, value) = (BatchBuilder::new().leader_epoch(id.leader_epoch), [value]);
+        let record = NewRecord {
+            value: Some(&value),
+            ..NewRecord::default()
+        };
+        batch.push(&record).unwrap();
+        let records = batch.build().unwrap();
+        let mut indexer = SegmentIndexer::new(Upload { id, end_offset: 1 });
+        indexer.push(&records).unwrap();
+        let (footer, uploaded) = indexer.finish(SegmentState::default()).unwrap();
+        (records, footer, uploaded.segment)
+    }
+
+    #[tokio::test]
+    async fn only_the_uploaded_object_is_verified_even_if_the_manifest_lacks_its_checksum() {
+        let ((records, footer, segment), (other_records, other_footer, _)) = (upload(1), upload(2));
+        let folder = PartitionFolder::new("c", TopicIdPartition::new(TopicId::from_bytes([9; 16]), 0));
+        for (parts, is_intact) in [
+            ([records, footer.clone()], true),
+            ([other_records.clone(), footer], false),
+            ([other_records, other_footer], false),
+        ] {
+            let (store, name) = (ObjectStore::in_memory(), folder.name(segment.id.into()));
+            store.put(&name, parts.concat().into()).await.unwrap();
+            for batches_crc in [segment.batches_crc, None] {
+                let segment = RemoteSegment {
+                    batches_crc,
+                    ..segment
+                };
+                let verified = SegmentBatches::new(store.clone(), &folder, segment)
+                    .verify()
+                    .await;
+                assert_eq!(verified.is_ok(), is_intact, "{verified:?}");
+            }
+            let read = SegmentBatches::new(store, &folder, segment).next_batches().await;
+            assert_eq!(read.is_ok(), is_intact);
+        }
+    }
 }

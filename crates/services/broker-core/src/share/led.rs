@@ -9,7 +9,7 @@ use strom_share_partitions::{
     FetchedBatch, LogOffsets, PartitionState, Progress, SessionEnd, SessionId, SharePartition,
 };
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, RequestId, TopicIdPartition};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::batch_reader::ShareBatchReader;
 use super::context::ShareContext;
@@ -117,6 +117,7 @@ impl LedSharePartition {
         let mut effects = Vec::new();
         match SharePartition::load(self.context.now(), config, stored, log, &mut effects) {
             Ok(loaded) => {
+                self.report_truncation(stored.dead_letters_from(log.end));
                 let due = loaded.next_deadline();
                 state.phase = Phase::Serving(Box::new(loaded));
                 self.carry_out(&mut state, effects);
@@ -337,6 +338,16 @@ impl LedSharePartition {
         self.carry_out(state, effects);
         self.schedule(state, due);
         Some(result)
+    }
+
+    fn report_truncation(&self, records: usize) {
+        if records > 0
+            && let Some(group) = self.group.upgrade()
+        {
+            let (topic, partition) = (self.replica.topic(), self.key().partition);
+            warn!(group = group.group_id(), %topic, partition, records, "the log has lost records that waited for their dead letters");
+            self.context.metrics.dead_letters_lost(records);
+        }
     }
 
     fn report(&self, before: &Progress, after: &Progress) {

@@ -54,6 +54,14 @@ impl Default for ShareMetrics {
 }
 
 impl ShareMetrics {
+    /// The group coordinators have the same counter of lost dead letters.
+    pub fn new(dead_letters_lost: Counter) -> Self {
+        ShareMetrics {
+            dead_letters_lost,
+            ..ShareMetrics::default()
+        }
+    }
+
     pub fn register(&self, registry: &mut Registry) {
         registry.register(
             "kafka_server_sharesessioncache_sharesessionscount",
@@ -77,7 +85,7 @@ impl ShareMetrics {
         );
         registry.register(
             "strom_share_dead_letters_lost",
-            "Records that share groups have archived without a copy in the dead-letter topic",
+            "Records that share groups have dropped while they waited for the dead-letter topic",
             self.dead_letters_lost.clone(),
         );
         registry.register(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_broker_core::partition::{MirrorLog, Partition};
-use strom_metadata::{Image, MirrorPartitionState};
+use strom_metadata::{Image, MirrorPartitionState, PartitionState};
 use strom_mirror::{BatchIdentity, MirrorEffect};
 use strom_types::{LeaderEpoch, TopicIdPartition};
 use tokio::task::spawn_blocking;
@@ -31,6 +31,15 @@ pub(super) struct BegunCopy {
     key: TopicIdPartition,
     leader_epoch: LeaderEpoch,
     last_batch: Result<Option<BatchIdentity>, String>,
+}
+
+/// Whether a replica in service has a full disk. That is usually a follower, since such a broker hands over its leaderships.
+fn lacks_room(image: &Image, state: &PartitionState) -> bool {
+    let brokers = state.replicas.iter().filter_map(|id| image.broker(*id));
+    brokers.filter(|broker| !broker.fenced).any(|broker| {
+        let directory = broker.directory(state.directory_of(broker.id));
+        broker.disk_full || directory.is_some_and(|directory| directory.full)
+    })
 }
 
 impl Copier {
@@ -65,6 +74,13 @@ impl Copier {
             }
             self.changed.insert(key);
         }
+        for (key, copy) in &mut self.copies {
+            copy.set_lacks_room(
+                image
+                    .partition(*key)
+                    .is_some_and(|state| lacks_room(&image, state)),
+            );
+        }
     }
 
     /// Returns whether it needs the last batch.
@@ -81,7 +97,6 @@ impl Copier {
         );
         if forwards {
             copy.log().open_writes(&self.write_memory, wake());
-            copy.keep_records();
         }
         self.copies.entry(key).or_insert(copy).core.is_beginning()
     }

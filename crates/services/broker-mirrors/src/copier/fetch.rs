@@ -72,6 +72,12 @@ impl Copier {
             return;
         };
         let leader = self.leaders.get(copy.partition.topic(), key.partition);
+        let (topic, settings) = (copy.partition.topic(), &self.broker.config().settings);
+        let has_schemas = || {
+            settings
+                .text("strom.schema.registry.topic")
+                .is_some_and(|name| *name == **topic)
+        };
         let core = copy.core.copy().zip(position);
         match core
             .as_ref()
@@ -81,7 +87,7 @@ impl Copier {
             false => self.urgent.remove(&key),
         };
         let fetch = core.zip(leader).and_then(|((core, position), leader)| {
-            let lane = core.fetch_lane(now);
+            let lane = schemas_first(core.fetch_lane(now), has_schemas);
             let wanted = WantedFetch {
                 key,
                 leader,
@@ -275,6 +281,14 @@ impl Copier {
     }
 }
 
+/// Records of all topics need their schemas, so these wait neither for the throttle nor behind the backlog.
+fn schemas_first(lane: FetchLane, has_schemas: impl FnOnce() -> bool) -> FetchLane {
+    match lane != FetchLane::Current && has_schemas() {
+        true => FetchLane::Current,
+        false => lane,
+    }
+}
+
 async fn fetch(
     client: &Client,
     open: Option<Arc<Connection>>,
@@ -287,4 +301,16 @@ async fn fetch(
     };
     let response = connection.call(Deadline::after(REPLY_SLACK), |_| request).await?;
     Ok((connection, response))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn schemas_do_not_wait_with_the_backlog() {
+        let waits =
+            |has_schemas| FetcherId::of(1, schemas_first(FetchLane::Backlog, || has_schemas)).is_backlog;
+        assert_eq!([true, false].map(waits), [false, true]);
+    }
 }

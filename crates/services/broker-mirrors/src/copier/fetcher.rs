@@ -16,8 +16,8 @@ const REPLY_BYTES_MIN: i32 = 256 << 10;
 const QUOTA_HEADROOM: Duration = Duration::from_millis(250);
 /// A broker that works answers a fetch within this time.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// For how long operators see that the source has throttled a fetch.
-const THROTTLE_SHOWN: Duration = Duration::from_secs(30);
+/// For how long operators see that the source has throttled a request.
+pub(super) const THROTTLE_SHOWN: Duration = Duration::from_secs(30);
 
 /// Limit of the time for which a fetch collects records.
 const LINGER_MAX: Duration = Duration::from_millis(10);

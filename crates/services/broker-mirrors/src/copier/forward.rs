@@ -1,6 +1,7 @@
 //! Forwards clients' writes to the source.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use strom_broker_core::partition::{ForwardedBatch, MirrorLog, Partition};
 use strom_mirror::{ForwardedWrite, SourceWriteError, WriteRoute};
@@ -8,6 +9,7 @@ use strom_records::{as_produced, merge_batches};
 use strom_types::{ErrorCode, LeaderEpoch, Mono, TopicIdPartition};
 
 use super::Copier;
+use super::fetcher::THROTTLE_SHOWN;
 use crate::forwarder::{ForwardTicket, SourceWrite};
 use crate::produce_request::WriteResult;
 
@@ -21,6 +23,7 @@ pub(super) struct Ticket {
     forwarded: ForwardedWrite,
     records: i64,
     expires_at: Option<Mono>,
+    throttle: Duration,
 }
 
 impl ForwardTicket for Ticket {
@@ -32,6 +35,10 @@ impl ForwardTicket for Ticket {
         self.expires_at
             .is_none_or(|at| self.partition.clock().mono() < at)
             && log.may_write().is_ok()
+    }
+
+    fn set_throttle(&mut self, throttle: Duration) {
+        self.throttle = throttle;
     }
 }
 
@@ -69,6 +76,7 @@ impl Copier {
                 partition: Arc::clone(&copy.partition),
                 leader_epoch: copy.leader_epoch,
                 expires_at,
+                throttle: Duration::ZERO,
                 forwarded: copy.core.copy()?.begin_forward(id, leader, producer.is_some()),
                 records: parts.iter().map(|part| i64::from(part.header.record_count)).sum(),
             };
@@ -88,6 +96,9 @@ impl Copier {
         let (now, key) = (self.now(), ticket.partition.key());
         let copy = self.copies.get_mut(&key);
         let copy = copy.filter(|copy| copy.leader_epoch == ticket.leader_epoch)?;
+        if !ticket.throttle.is_zero() {
+            copy.throttle_shown_until = now + ticket.throttle + THROTTLE_SHOWN;
+        }
         copy.write_problem = match &result {
             Ok(_) | Err(SourceWriteError::Invalid(_)) => None,
             Err(error) => {

@@ -40,8 +40,11 @@ pub(super) struct PartitionCopy {
     pub(super) is_queued: bool,
     /// Why the last write could not be forwarded.
     pub(super) write_problem: Option<String>,
+    /// Until then, operators see that the source has throttled a forwarded write.
+    pub(super) throttle_shown_until: Mono,
     wake: Arc<PartitionWake>,
     is_held: bool,
+    lacks_room: bool,
     transaction_refused_at: Option<Mono>,
 }
 
@@ -96,8 +99,10 @@ impl PartitionCopy {
             history: Arc::default(),
             is_queued: false,
             write_problem: None,
+            throttle_shown_until: now,
             wake,
             is_held: false,
+            lacks_room: false,
             transaction_refused_at: None,
         }
     }
@@ -108,7 +113,6 @@ impl PartitionCopy {
         self.core.follow(now, wanted.goal);
         (self.wanted, self.write_problem) = (wanted, None);
         self.apply_hold();
-        self.keep_records();
         self.core.is_beginning() && !was_beginning
     }
 
@@ -120,10 +124,11 @@ impl PartitionCopy {
         }
     }
 
-    /// Makes retention and compaction wait for a reverse copy. Call this when the goal has changed.
-    pub(super) fn keep_records(&self) {
-        let copies_back = matches!(self.wanted.goal, PartitionGoal::CopyBack { .. });
-        self.log().set_copies_back(copies_back);
+    /// Lets the partition delete records that are not copied back, while the disk of a replica is full.
+    pub(super) fn set_lacks_room(&mut self, lacks_room: bool) {
+        if std::mem::replace(&mut self.lacks_room, lacks_room) != lacks_room {
+            self.log().set_lacks_room(lacks_room);
+        }
     }
 
     /// Whether a transactional producer waits for the promotion. Call this regularly.

@@ -23,6 +23,10 @@ const SWEEP_INTERVAL_PER_PARTITION: Duration = Duration::from_micros(500);
 const TRANSACTIONS_WAIT: &str =
     "a transactional producer waits until the topic is promoted; transactions are not forwarded";
 const THROTTLE_TOO_LOW: &str = "the copy does not catch up; raise mirror.replication.throttled.rate";
+const WRITES_THROTTLED: &str = "a quota of the source cluster throttles forwarded writes, so they may be refused; \
+                                exempt the mirror's user and client id from quotas there";
+const REVERSE_COPY_STUCK: &str = "the reverse copy is over a minute behind, and its records stay on the disks until it \
+                                  catches up; strom mirror failover gives up the way back";
 
 impl Copier {
     /// Visits the partitions that have changed or are due. Returns when to call this again.
@@ -109,16 +113,21 @@ impl Copier {
     fn publish(&mut self) {
         let now = self.now();
         let (mut statuses, mut problems) = (Vec::with_capacity(self.copies.len()), BTreeMap::new());
-        let (mut transactional, mut backlog, mut backlog_records) = (BTreeSet::new(), BTreeSet::new(), 0_i64);
+        let (mut obstacles, mut backlog, mut backlog_records) = (BTreeSet::new(), BTreeSet::new(), 0_i64);
         for (key, copy) in &mut self.copies {
             let Some(status) = copy.status(now) else {
                 continue;
             };
-            if copy.refuses_transactions(now) {
-                transactional.insert(Arc::clone(&status.topic));
+            let checks = [
+                (copy.refuses_transactions(now), TRANSACTIONS_WAIT),
+                (now < copy.throttle_shown_until, WRITES_THROTTLED),
+                (status.copy.is_reverse_copy_stuck(), REVERSE_COPY_STUCK),
+            ];
+            for (applies, problem) in checks {
+                obstacles.extend(applies.then(|| (Arc::clone(&status.topic), problem)));
             }
             if (copy.core.copy()).is_some_and(|core| core.fetch_lane(now) == FetchLane::Backlog) {
-                backlog.insert(Arc::clone(&status.topic));
+                backlog.insert((Arc::clone(&status.topic), THROTTLE_TOO_LOW));
                 backlog_records = backlog_records.saturating_add(status.lag_records().unwrap_or(0));
             }
             let of_reverse = copy.core.reverse().and(status.copy.problem.as_ref());
@@ -139,9 +148,8 @@ impl Copier {
             backlog.clear();
         }
         let mut problems = Vec::from_iter(problems);
-        for (topics, problem) in [(transactional, TRANSACTIONS_WAIT), (backlog, THROTTLE_TOO_LOW)] {
-            problems.extend(topics.iter().map(|topic| (topic.to_string(), problem.to_owned())));
-        }
+        let obstacles = obstacles.into_iter().chain(backlog);
+        problems.extend(obstacles.map(|(topic, problem)| (topic.to_string(), problem.to_owned())));
         let mirror = &self.mirror;
         mirror.set_statuses(BTreeMap::from_iter(statuses));
         (mirror.problems).set(&mirror.settings.name, Reporter::Writes, problems);

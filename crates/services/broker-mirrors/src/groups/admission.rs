@@ -3,11 +3,12 @@
 use futures::future::join_all;
 use strom_kafka_client::Client;
 use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs};
-use strom_mirror::{GroupStep, GroupWait, SourceSilence, TopicRole};
+use strom_mirror::{GroupStep, GroupWait, TopicRole};
 use tracing::info;
 
 use super::local_groups::LocalGroup;
-use super::source_group::{Ranges, SourceGroup};
+use super::offset_copy::CopyScope;
+use super::source_group::{Ranges, SourceGroup, in_time};
 use super::{FollowedGroup, GroupCopier};
 
 /// Number of groups that are checked at the same time. If the source hangs, each such round takes seconds.
@@ -28,38 +29,28 @@ impl GroupCopier {
         let mut followed = self.lock(name).await;
         let admission = Box::pin(self.check(name, &mut followed)).await;
         if admission.is_ok() {
-            self.store_handled_offsets(name, &followed.tracker);
+            self.store_handled_offsets(name, &mut followed);
         }
         self.mirror.gate.decide(name, self.now(), admission);
     }
 
     async fn check(&self, name: &str, followed: &mut FollowedGroup) -> Result<(), GroupWait> {
         let local = LocalGroup::read(self.broker.coordinators(), name).await;
-        let local = local.ok_or(GroupWait::Coordinator)?;
+        let local = local.map_err(|_| GroupWait::Coordinator)?;
         let (side, topics) = (local.here.side, self.roles().of_group(&local, None));
         if topics.has_lost_source(side) {
             return Ok(());
         }
-        let (reason, is_asked) = match self.mirror.source.client() {
-            Ok(client) => match self.request(Box::pin(SourceGroup::request(&client, name))).await {
+        let reason = match self.mirror.source.client() {
+            Ok(client) => match in_time(Box::pin(SourceGroup::request(&client, name))).await {
                 Ok(source) => return self.check_with(&client, name, followed, &local, &source).await,
-                Err(error) => (error.to_string(), true),
+                Err(error) => error.to_string(),
             },
-            Err(problem) => (problem, false),
-        };
-        let silence = SourceSilence {
-            reason,
-            is_unlisted: is_asked
-                && self
-                    .listed
-                    .lock()
-                    .as_ref()
-                    .is_some_and(|names| !names.contains(name)),
-            outage: self.now().since(*self.answered_at.lock()),
+            Err(problem) => problem,
         };
         followed
             .tracker
-            .admit_without_source(self.mode(), &local.here, topics, silence)?;
+            .admit_without_source(self.mode(), &local.here, topics, reason)?;
         info!(mirror = %self.mirror.settings.name, group = name, "members join a group without an answer of the source");
         Ok(())
     }
@@ -84,7 +75,8 @@ impl GroupCopier {
         if source.members == 0 {
             Box::pin(self.check_written_topics(client, name, &mut followed.tracker, &facts)).await?;
         }
-        let copy = self.copy_offsets(name, &mut followed.tracker, &facts, source, true);
+        followed.snapshot = None;
+        let copy = self.copy_offsets(name, &mut followed.tracker, &facts, source, CopyScope::Last);
         let copy = copy.await.map_err(GroupWait::Offsets)?;
         if copy.lacks_ends {
             return Err(GroupWait::Offsets(
@@ -93,7 +85,7 @@ impl GroupCopier {
         }
         if !copy.uncopied.is_empty() {
             let wanted = OffsetSpecs::from_iter(copy.uncopied.iter().map(|key| (key.clone(), LATEST)));
-            let ends = self.request(Box::pin(client.list_offsets(&wanted, false))).await;
+            let ends = in_time(Box::pin(client.list_offsets(&wanted, false))).await;
             let offsets = copy.out_of_range(&facts, &ends.unwrap_or_default());
             let offsets = offsets.map_err(|key| GroupWait::Records(key.to_string()))?;
             let written = self.write(name, &offsets, &Ranges::new(), source).await;

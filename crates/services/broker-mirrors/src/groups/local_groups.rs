@@ -8,20 +8,22 @@ use strom_groups::{Coordinator, GroupFilter};
 use strom_kafka_client::TopicPartition;
 use strom_kafka_client::consume::offsets::Offsets;
 use strom_mirror::GroupHere;
-use strom_types::TopicIdPartition;
+use strom_types::{ErrorCode, TopicIdPartition};
 
 #[derive(Debug)]
 pub(super) struct LocalGroup {
     pub(super) here: GroupHere<TopicPartition>,
     pub(super) is_share: bool,
+    /// Numbers of records that a share group has finished after its start offsets.
+    pub(super) finished: BTreeMap<TopicPartition, i64>,
 }
 
 impl LocalGroup {
-    /// `None` if this broker does not coordinate the group, or has not loaded it yet.
-    pub(super) async fn read(coordinators: &Coordinators, group: &str) -> Option<LocalGroup> {
-        let (key, group) = (coordinators.partition_of(group).ok()?, group.to_owned());
+    /// Fails if this broker does not coordinate the group, or has not loaded it yet.
+    pub(super) async fn read(coordinators: &Coordinators, group: &str) -> Result<LocalGroup, ErrorCode> {
+        let (key, group) = (coordinators.partition_of(group)?, group.to_owned());
         let read_state = move |core: &Coordinator| LocalGroup::of(core, &group);
-        coordinators.read_state(key, read_state).await.ok()
+        coordinators.read_state(key, read_state).await
     }
 
     /// The same for many groups, by name.
@@ -68,6 +70,15 @@ impl LocalGroup {
         let key = |topic, partition| TopicPartition { topic, partition };
         let share_offsets = core.describe_share_offsets(group);
         let is_share = share_offsets.is_ok();
+        let finished = share_offsets.iter().flatten();
+        let finished = finished
+            .map(|one| {
+                (
+                    key(one.topic.clone(), one.partition.partition),
+                    one.finished_count,
+                )
+            })
+            .collect();
         let started = share_offsets
             .into_iter()
             .flatten()
@@ -82,6 +93,10 @@ impl LocalGroup {
             last_heartbeat: core.last_heartbeat(group),
             offsets,
         };
-        LocalGroup { here, is_share }
+        LocalGroup {
+            here,
+            is_share,
+            finished,
+        }
     }
 }

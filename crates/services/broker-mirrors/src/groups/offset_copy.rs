@@ -18,19 +18,33 @@ use super::source_group::{Ranges, SourceGroup};
 /// Number of a share group's ranges after which its further partitions get another append. This limits its size.
 const RANGES_PER_APPEND: usize = 20_000;
 
+/// Which offsets of a group to copy.
+#[derive(Clone, Copy)]
+pub(super) enum CopyScope<'a> {
+    /// Those that are missing here, or lie before these log start offsets.
+    Invalid(&'a Offsets),
+    All,
+    /// All, right before the group begins here.
+    Last,
+}
+
 impl GroupCopier {
-    /// Commits the offsets that differ from those here. `is_last` is for the copy right before the group begins here.
+    /// Commits the offsets that differ from those here.
     pub(super) async fn copy_offsets(
         &self,
         group: &str,
         tracker: &mut GroupTracker<TopicPartition>,
         facts: &GroupFacts<TopicPartition>,
         source: &SourceGroup,
-        is_last: bool,
+        scope: CopyScope<'_>,
     ) -> Result<OffsetCopy<TopicPartition>, String> {
         let now = self.now();
-        let ends = self.shared_ends(&tracker.differing(now, facts)).await;
-        let copy = tracker.copy(now, facts, &ends, is_last);
+        let mut keys = tracker.differing(now, facts);
+        if let CopyScope::Invalid(starts) = scope {
+            keys.retain(|key| !facts.here.has_valid_offset(key, starts.get(key).copied()));
+        }
+        let ends = self.shared_ends(&keys).await;
+        let copy = tracker.copy(now, facts, &ends, matches!(scope, CopyScope::Last));
         if !copy.commits.is_empty() {
             let written = self.write(group, &copy.commits, &copy.ranges, source).await;
             written.map_err(|error| format!("cannot commit its offsets here: {error}"))?;

@@ -7,13 +7,17 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use strom_kafka_client::admin::groups::{ListedGroup, list_groups};
+use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError};
 use strom_mirror::{GroupStep, TopicRole};
-use strom_types::{GROUP_METADATA_TOPIC, GroupSide};
+use strom_types::{GROUP_METADATA_TOPIC, GroupSide, Mono};
 use tokio::time::{sleep, timeout};
 
 use super::local_groups::LocalGroup;
-use super::source_group::SourceGroup;
+use super::offset_copy::CopyScope;
+use super::reverse_offsets::repeated_at_source;
+use super::snapshots::{OffsetSnapshot, SnapshotEnds};
+use super::source_group::{SourceGroup, in_time};
 use super::topic_roles::TopicRoles;
 use super::{CONCURRENT_MAX, GroupCopier};
 use crate::problems::Reporter;
@@ -29,9 +33,31 @@ const ON_BOTH_SIDES: &str = "it has been started in both clusters: stop its memb
 /// The source's groups, by name.
 struct SourceListing {
     client: Arc<Client>,
+    listed_at: Mono,
     groups: BTreeMap<String, ListedGroup>,
     /// Why further groups may exist.
     incomplete: Option<String>,
+}
+
+impl SourceListing {
+    /// `None` if it is unknown whether the group exists.
+    async fn request(
+        &self,
+        name: &str,
+        local: &LocalGroup,
+        has_sent: bool,
+    ) -> Result<Option<SourceGroup>, KafkaError> {
+        match self.groups.get(name) {
+            Some(listed) => in_time(Box::pin(request(&self.client, listed, local)))
+                .await
+                .map(Some),
+            // The reverse copy may have created the group since it was listed.
+            None if has_sent => in_time(Box::pin(SourceGroup::request(&self.client, name)))
+                .await
+                .map(Some),
+            None => Ok(self.incomplete.is_none().then(SourceGroup::default)),
+        }
+    }
 }
 
 /// The result of comparing one group.
@@ -39,12 +65,15 @@ struct SourceListing {
 struct GroupReport {
     is_on_both_sides: bool,
     problems: Vec<String>,
+    /// The round of the group's snapshot, if it has one.
+    round: Option<Mono>,
 }
 
 impl GroupCopier {
     pub(super) async fn copy_periodically(&self) {
+        let mut ends = SnapshotEnds::default();
         loop {
-            let problems = Box::pin(self.compare_groups()).await;
+            let problems = Box::pin(self.compare_groups(&mut ends)).await;
             let name = &self.mirror.settings.name;
             self.mirror.problems.set(name, Reporter::Groups, problems);
             sleep(INTERVAL).await;
@@ -52,7 +81,7 @@ impl GroupCopier {
     }
 
     /// Returns the groups that have problems, with the reasons.
-    async fn compare_groups(&self) -> Vec<(String, String)> {
+    async fn compare_groups(&self, ends: &mut SnapshotEnds) -> Vec<(String, String)> {
         let listing = self.list().await;
         let mut statuses: BTreeMap<String, GroupStatus> = match &listing {
             Ok(listing) => listing.groups.values().map(new_status).collect(),
@@ -64,14 +93,19 @@ impl GroupCopier {
             Ok(listing) => {
                 problems.extend(listing.incomplete.clone().map(|problem| (String::new(), problem)));
                 let (names, roles) = (Vec::from_iter(local.keys().cloned()), self.roles());
+                let mut rounds = BTreeMap::new();
                 for names in names.chunks(CONCURRENT_MAX) {
-                    let reports = names.iter().map(|name| self.compare(listing, &roles, name));
+                    let reports = names
+                        .iter()
+                        .map(|name| self.compare(listing, &roles, &ends.starts, name));
                     let reports = join_all(reports).await;
                     for (name, report) in names.iter().zip(reports) {
                         on_both_sides.extend(report.is_on_both_sides.then(|| name.clone()));
                         problems.extend(report.problems.into_iter().map(|problem| (name.clone(), problem)));
+                        rounds.extend(report.round.map(|round| (name.clone(), round)));
                     }
                 }
+                problems.extend(Box::pin(self.copy_snapshots(&listing.client, ends, rounds)).await);
             }
             Err(problem) => problems.push((String::new(), problem.clone())),
         }
@@ -98,7 +132,7 @@ impl GroupCopier {
         }
         // Kafka leaves out groups that the mirror's user may not describe. Finding the coordinator of any group needs
         // the same permission. Any broker can answer this, while the list needs all of them.
-        let denied = self.request(client.coordinator(PROBED_GROUP)).await.err();
+        let denied = in_time(client.coordinator(PROBED_GROUP)).await.err();
         let listed = timeout(LIST_MAX, list_groups(&client)).await;
         let listed = listed.map_err(|_| "the source does not list its groups in time".to_owned())?;
         let listed = listed.map_err(|error| error.to_string())?;
@@ -110,6 +144,7 @@ impl GroupCopier {
             *self.listed.lock() = Some(Arc::new(groups.keys().cloned().collect()));
         }
         Ok(SourceListing {
+            listed_at: self.now(),
             client,
             groups,
             incomplete: denied.map(|error| format!("the source's list of groups may be incomplete: {error}")),
@@ -129,31 +164,25 @@ impl GroupCopier {
         local
     }
 
-    async fn compare(&self, listing: &SourceListing, roles: &TopicRoles<'_>, name: &str) -> GroupReport {
+    async fn compare(
+        &self,
+        listing: &SourceListing,
+        roles: &TopicRoles<'_>,
+        starts: &Offsets,
+        name: &str,
+    ) -> GroupReport {
         let (mut guard, mut report) = (self.lock(name).await, GroupReport::default());
         let followed = &mut *guard;
         // The offsets must not change while members may be joining.
         if self.mirror.gate.is_admitted(name, self.now()) {
             return report;
         }
-        let Some(local) = LocalGroup::read(self.broker.coordinators(), name).await else {
+        let Ok(local) = LocalGroup::read(self.broker.coordinators(), name).await else {
             return report;
         };
-        let source = match listing.groups.get(name) {
-            Some(listed) => {
-                self.request(Box::pin(request(&listing.client, listed, &local)))
-                    .await
-            }
-            // The reverse copy may have created the group since it was listed.
-            None if followed.tracker.has_sent() => {
-                self.request(Box::pin(SourceGroup::request(&listing.client, name)))
-                    .await
-            }
-            None if listing.incomplete.is_none() => Ok(SourceGroup::default()),
-            None => return report,
-        };
-        let source = match source {
-            Ok(source) => source,
+        let source = match Box::pin(listing.request(name, &local, followed.tracker.has_sent())).await {
+            Ok(Some(source)) => source,
+            Ok(None) => return report,
             Err(error) => {
                 report.problems.push(error.to_string());
                 return report;
@@ -161,15 +190,16 @@ impl GroupCopier {
         };
         let facts = self.facts(roles, &local, &source, &followed.tracker);
         let step = self.observe(name, &mut followed.tracker, &facts);
-        // Connect's workers continue their tasks while they wait, so the report lasts as long.
         report.is_on_both_sides = facts.is_on_both_sides()
             || (followed.tracker.is_displaced() && self.mirror.gate.waiting().contains_key(name));
+        let earlier = followed.snapshot.take();
         if step == GroupStep::Copy
             && facts.scope.role != TopicRole::FailedOver
             && listing.groups.contains_key(name)
         {
-            let copy = self.copy_offsets(name, &mut followed.tracker, &facts, &source, false);
-            report.problems.extend(copy.await.err());
+            let scope = CopyScope::Invalid(starts);
+            let copy = self.copy_offsets(name, &mut followed.tracker, &facts, &source, scope);
+            let copy = copy.await;
             report.problems.extend(source.repeated_records(&facts));
             if followed.configs.is_due(self.now()) {
                 // The problems below include the error.
@@ -177,10 +207,22 @@ impl GroupCopier {
                     .copy_configs(&listing.client, name, &mut followed.configs, source.is_share)
                     .await;
             }
+            if !copy.as_ref().is_ok_and(|copy| !copy.lacks_ends) {
+                // If a newer snapshot replaced it, a copy that is always a little behind would never reach one.
+                let snapshot = earlier.unwrap_or(OffsetSnapshot {
+                    round: listing.listed_at,
+                    source,
+                });
+                report.round = Some(followed.snapshot.insert(snapshot).round);
+            }
+            report.problems.extend(copy.err());
         }
-        // Until the group has run here, the source's offsets are the newer ones anyway.
-        if local.here.side != GroupSide::Source {
-            self.store_handled_offsets(name, &followed.tracker);
+        if self.mirror.settings.forwards_writes {
+            report.problems.extend(repeated_at_source(roles, &local));
+        }
+        // Until the group has run or was reset here, the source's offsets are the newer ones anyway.
+        if local.here.side != GroupSide::Source || followed.is_stored {
+            self.store_handled_offsets(name, followed);
         }
         report.problems.extend(followed.configs.problems(
             &self.broker.metadata().image(),

@@ -10,7 +10,7 @@ use strom_kafka_client::admin::share_groups::store_offsets;
 use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_mirror::GroupHere;
-use strom_types::{ErrorCode, Mono};
+use strom_types::{ErrorCode, GroupSide, Mono, quantity};
 use tokio::time::sleep;
 
 use super::local_groups::LocalGroup;
@@ -101,7 +101,7 @@ impl GroupCopier {
         ends: &Offsets,
     ) -> Result<(), KafkaError> {
         let mut followed = self.lock(name).await;
-        let Some(local) = LocalGroup::read(self.broker.coordinators(), name).await else {
+        let Ok(local) = LocalGroup::read(self.broker.coordinators(), name).await else {
             return Ok(());
         };
         let unsent = followed.tracker.unsent(&copied_back(roles, &local), ends);
@@ -145,6 +145,22 @@ fn copied_back(roles: &TopicRoles<'_>, group: &LocalGroup) -> GroupHere<TopicPar
     here.offsets
         .retain(|key, _| roles.of_partition(key).shares_offsets());
     here
+}
+
+/// A message if a share group would receive finished records again at the source, which accepts only start offsets.
+/// A running group nearly always has some, and it has to stop before it goes back.
+pub(super) fn repeated_at_source(roles: &TopicRoles<'_>, group: &LocalGroup) -> Option<String> {
+    let finished = group
+        .finished
+        .iter()
+        .filter(|(key, _)| roles.of_partition(key).shares_offsets());
+    let count = finished.fold(0, |sum: i64, (_, count)| sum.saturating_add(*count));
+    (count > 0 && group.here.side == GroupSide::Here && !group.here.has_members).then(|| {
+        format!(
+            "if it goes back to the source, it receives {} again. To avoid that, let it finish the earlier records here",
+            quantity(count, "finished record")
+        )
+    })
 }
 
 /// Whether the source has refused offsets because the group has members there.

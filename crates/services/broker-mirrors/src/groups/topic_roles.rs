@@ -1,12 +1,13 @@
 //! What the topics of groups are to a mirror, at one version of the metadata.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use strom_kafka_client::TopicPartition;
 use strom_kafka_client::consume::offsets::Offsets;
 use strom_metadata::{Image, MirrorPartitionState, MirrorTopicImage};
 use strom_mirror::{GroupTopics, PartitionRole, SourceCommit, TopicRole};
+use strom_types::Offset;
 
 use super::local_groups::LocalGroup;
 use super::source_group::SourceGroup;
@@ -16,17 +17,15 @@ pub(super) struct TopicRoles<'a> {
     mirror: &'a MirrorState,
     image: Arc<Image>,
     /// The largest role among all topics of the mirror.
-    of_mirror: TopicRole,
+    of_mirror: OnceLock<TopicRole>,
 }
 
 impl<'a> TopicRoles<'a> {
     pub(super) fn new(mirror: &'a MirrorState, image: Arc<Image>) -> Self {
-        let topics = image.mirrors().topics_of(&mirror.settings.name);
-        let of_mirror = topics.filter_map(|topic| role(&image, topic)).max();
         TopicRoles {
             mirror,
             image,
-            of_mirror: of_mirror.unwrap_or(TopicRole::Following),
+            of_mirror: OnceLock::new(),
         }
     }
 
@@ -35,7 +34,11 @@ impl<'a> TopicRoles<'a> {
         GroupTopics {
             here: here.max(),
             source: source.and_then(|source| source.topics().map(|topic| self.of_topic(topic)).max()),
-            mirror: self.of_mirror,
+            mirror: *self.of_mirror.get_or_init(|| {
+                let topics = self.image.mirrors().topics_of(&self.mirror.settings.name);
+                let largest = topics.filter_map(|topic| role(&self.image, topic)).max();
+                largest.unwrap_or(TopicRole::Following)
+            }),
         }
     }
 
@@ -73,6 +76,15 @@ impl<'a> TopicRoles<'a> {
             Promoted(offset) if !self.mirror.settings.forwards_writes => PartitionRole::Promoted(*offset),
             Promoted(_) | Reverting(_) => PartitionRole::CopiedBack,
             Diverged(offset, _) => PartitionRole::Diverged(*offset),
+        }
+    }
+
+    /// The end of a partition's copy, and whether it has failed. `None` if it is not copied from the source.
+    pub(super) fn copy_state(&self, key: &TopicPartition, ends: &Offsets) -> Option<(Option<Offset>, bool)> {
+        match self.of_partition(key) {
+            PartitionRole::Following => Some((ends.get(key).copied(), false)),
+            PartitionRole::Failed => Some((None, true)),
+            _ => (self.of_topic(&key.topic) == TopicRole::Missing).then_some((Some(0), false)),
         }
     }
 

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use strom_kafka_client::consume::offsets::EARLIEST;
+use strom_kafka_client::consume::offsets::{EARLIEST, Offsets};
 use strom_kafka_client::{Client, KafkaError, TopicPartition, TopicView};
-use strom_mirror::{
-    CopyProgress, GroupFacts, GroupTracker, GroupWait, GroupWriter, PartitionRole, SourceEnds, TopicRole,
-};
+use strom_mirror::{CopyProgress, GroupFacts, GroupTracker, GroupWait, GroupWriter, SourceEnds, TopicRole};
 use strom_types::GroupSide;
 use tokio::time::sleep;
 
@@ -21,7 +19,7 @@ impl GroupCopier {
     pub(super) async fn read_backlog(&self) {
         loop {
             if let Ok(client) = self.mirror.source.client()
-                && let Ok(ends) = Box::pin(self.source_ends(&client, &|_| true)).await
+                && let Ok((_, ends)) = Box::pin(self.source_ends(&client, &|_| true)).await
             {
                 let mut backlog = self.backlog.lock();
                 let ends = match backlog.take() {
@@ -59,18 +57,13 @@ impl GroupCopier {
             let is_needed =
                 |topic: &str| roles.of_topic(topic) >= TopicRole::Following && dependency(topic).is_some();
             let ends = Box::pin(self.source_ends(client, &is_needed)).await;
-            let ends = ends.map_err(|error| GroupWait::Source(error.to_string()))?;
+            let (_, ends) = ends.map_err(|error| GroupWait::Source(error.to_string()))?;
             tracker.record_source_ends(self.now(), facts, ends);
         }
         let ends = self.shared_ends(&tracker.awaited_copies()).await;
         let backlog = self.backlog.lock();
         tracker.check_copies(|key| {
-            let (end, has_failed) = match roles.of_partition(key) {
-                _ if roles.of_topic(&key.topic) == TopicRole::Missing => (Some(0), false),
-                PartitionRole::Following => (ends.get(key).copied(), false),
-                PartitionRole::Failed => (None, true),
-                _ => return None,
-            };
+            let (end, has_failed) = roles.copy_state(key, &ends)?;
             Some(CopyProgress {
                 dependency: dependency(&key.topic)?,
                 has_failed,
@@ -86,12 +79,13 @@ impl GroupCopier {
         topic.is_some_and(|topic| partitions.topic_config(&image, topic.id).cleanup_policy.compact)
     }
 
+    /// Also returns the log start offsets.
     /// The source lists its topics, because the mirror may not have created all of them here yet.
-    async fn source_ends(
+    pub(super) async fn source_ends(
         &self,
         client: &Client,
         is_needed: &(dyn Fn(&str) -> bool + Sync),
-    ) -> Result<SourceEnds<TopicPartition>, KafkaError> {
+    ) -> Result<(Offsets, SourceEnds<TopicPartition>), KafkaError> {
         let mut topics = in_time(Box::pin(client.all_topics())).await?;
         topics.retain(|topic| {
             !topic.internal && self.mirror.copies_topic(&topic.name) && is_needed(&topic.name)
@@ -108,6 +102,7 @@ impl GroupCopier {
                 .map(|end| if starts.get(&key) >= Some(end) { 0 } else { *end });
             (key, end)
         });
-        Ok(SourceEnds(ends.collect()))
+        let ends = SourceEnds(ends.collect());
+        Ok((starts, ends))
     }
 }

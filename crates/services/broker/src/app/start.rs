@@ -147,7 +147,7 @@ impl OpenedBroker {
             verifier.clone(),
             remote_reads.clone(),
         );
-        let share_groups = self.share_groups(&environment, images.clone(), &data);
+        let share_groups = self.share_groups(&environment, images.clone(), &data, &group_metrics);
         let broker = Broker::new(BrokerParts {
             config: self.config,
             epoch: self.epoch,
@@ -209,8 +209,14 @@ impl OpenedBroker {
         })
     }
 
-    fn share_groups(&self, environment: &Environment, images: Images, data: &BrokerData) -> ShareGroups {
-        let metrics = ShareMetrics::default();
+    fn share_groups(
+        &self,
+        environment: &Environment,
+        images: Images,
+        data: &BrokerData,
+        groups: &GroupMetrics,
+    ) -> ShareGroups {
+        let metrics = ShareMetrics::new(groups.figures().dead_letters_lost.clone());
         environment
             .metrics
             .register(|registry| metrics.register(registry));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use strom_broker_backups::{Backup, BackupTopics, DeletableEnd};
 use strom_broker_core::broker::Broker;
-use strom_broker_core::partition::{Deletion, OffsetLookup, Partition};
+use strom_broker_core::partition::{Deletion, OffsetLookup, Partition, ReverseHold};
 use strom_broker_mirrors::BrokerMirrors;
 use strom_proto::convert::{partition_key, service_error, topic_id_partition};
 use strom_proto::status::to_status;
@@ -93,7 +93,8 @@ impl Control {
             .ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
-    /// Waits until the backup has the records. If the partition's writes are forwarded, deletes them at its source instead.
+    /// Waits until a reverse copy and the backup have the records. If the partition's writes are forwarded, deletes them at
+    /// its source instead.
     async fn prepare_deletion(
         &self,
         want: &v1::DeleteRecordsPartition,
@@ -105,9 +106,8 @@ impl Control {
             let deleted = timeout_at(deadline, self.mirrors.delete_at_source(&partition, want.offset)).await;
             DeletableEnd::whole(deleted.map_err(|_| ErrorCode::RequestTimedOut)??)
         } else {
-            self.backup
-                .await_deletable(&partition, want.offset, deadline)
-                .await?
+            let offset = ReverseHold(&partition).await_release(want.offset, deadline).await;
+            self.backup.await_deletable(&partition, offset, deadline).await?
         };
         Ok(PreparedDeletion {
             partition,

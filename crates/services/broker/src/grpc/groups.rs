@@ -6,13 +6,17 @@ mod share_groups;
 mod streams_groups;
 mod txn_offset_commit;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
-use strom_broker_core::groups::{Coordinators, GroupAdmission};
+use strom_broker_core::groups::{Coordinators, DeletedOffsets, GroupAdmission};
 use strom_broker_core::partition::TransactionCoordinators;
-use strom_groups::{Coordinator, Event, GroupFilter, Reply as CoreReply};
+use strom_groups::{
+    ConnectRevocations, Coordinator, Event, GroupFilter, JoinGroup, JoinGroupReply, Reply as CoreReply,
+    TopicPartition,
+};
+use strom_locks::Mutex;
 use strom_proto::v1;
 use strom_proto::v1::group_coordinator_server::GroupCoordinator;
 use strom_types::{ErrorCode, TopicIdPartition};
@@ -24,12 +28,15 @@ pub(crate) struct Groups {
     /// Verifies a transaction before its first offsets are written.
     transactions: Arc<dyn TransactionCoordinators>,
     admission: Arc<dyn GroupAdmission>,
+    revocations: Arc<Mutex<ConnectRevocations>>,
 }
 
 type Reply<T> = Result<Response<T>, Status>;
 
 /// The member epoch in the first heartbeat of a member (KIP-848).
 const JOINING: i32 = 0;
+/// Number of groups whose deletion is checked at the same time. A check may query the source cluster of a mirror.
+const DELETION_CHECKS_MAX: usize = 64;
 
 impl Groups {
     pub(crate) fn new(
@@ -41,20 +48,36 @@ impl Groups {
             coordinators,
             transactions,
             admission,
+            revocations: Arc::default(),
         }
     }
 
-    /// Like [`request`](Self::request), for a member that joins.
+    /// Like [`request`](Self::request), for a member that joins with a heartbeat.
     async fn join<T>(
         &self,
         group: &str,
         member: &str,
-        is_consumer: bool,
         make_event: impl FnOnce(strom_groups::RequestId) -> Event + Send + 'static,
         read: impl FnOnce(CoreReply) -> Option<T>,
     ) -> Result<T, ErrorCode> {
-        self.admission.admit(group, member, is_consumer).await?;
+        self.admission.admit(group, member, true).await?;
         self.request(group, make_event, read).await
+    }
+
+    async fn join_classic(&self, join: JoinGroup) -> Result<JoinGroupReply, ErrorCode> {
+        let (group, is_consumer) = (join.group_id.clone(), join.protocol_type == "consumer");
+        if let Err(error) = self.admission.admit(&group, &join.member_id, is_consumer).await {
+            return match self.admission.is_locked_out(&group) {
+                true => self.revocations.lock().join(&join).ok_or(error),
+                false => Err(error),
+            };
+        }
+        let read = |reply| match reply {
+            CoreReply::JoinGroup(reply) => Some(reply),
+            _ => None,
+        };
+        self.request(&group, move |id| Event::JoinGroup(id, join), read)
+            .await
     }
 
     /// Sends an event to the group's coordinator; `read` extracts the answer from its reply.
@@ -83,11 +106,31 @@ impl Groups {
     }
 
     async fn delete(&self, groups: &[String]) -> Result<Vec<ErrorCode>, ErrorCode> {
-        let mut errors = vec![ErrorCode::UnknownServerError; groups.len()];
-        let parts = self.by_partition(groups)?.into_iter().map(|(key, indexes)| {
+        let mut checks = Vec::new();
+        for groups in groups.chunks(DELETION_CHECKS_MAX) {
+            let all: DeletedOffsets<'_> = &|_, _| true;
+            checks.extend(
+                join_all(
+                    groups
+                        .iter()
+                        .map(|group| self.admission.check_deletion(group, all)),
+                )
+                .await,
+            );
+        }
+        let mut errors = Vec::from_iter(
+            checks
+                .iter()
+                .map(|check| check.err().unwrap_or(ErrorCode::UnknownServerError)),
+        );
+        let parts = self.by_partition(groups)?.into_iter().map(|(key, mut indexes)| {
+            indexes.retain(|at| checks.get(*at).is_some_and(Result::is_ok));
             let ids: Vec<String> = indexes.iter().filter_map(|at| groups.get(*at).cloned()).collect();
             async move {
                 let count = ids.len();
+                if count == 0 {
+                    return (indexes, Vec::new());
+                }
                 let reply = self
                     .coordinators
                     .request(key, move |id| Event::DeleteGroups(id, ids))
@@ -159,18 +202,8 @@ impl Groups {
 impl GroupCoordinator for Groups {
     async fn join_group(&self, request: Request<v1::JoinGroupRequest>) -> Reply<v1::JoinGroupReply> {
         let join = convert::join(request.into_inner());
-        let (group, member) = (join.group_id.clone(), join.member_id.clone());
-        let answer = self.join(
-            &group,
-            &member,
-            join.protocol_type == "consumer",
-            move |id| Event::JoinGroup(id, join),
-            |reply| match reply {
-                CoreReply::JoinGroup(reply) => Some(reply),
-                _ => None,
-            },
-        );
-        Ok(Response::new(match answer.await {
+        let member = join.member_id.clone();
+        Ok(Response::new(match self.join_classic(join).await {
             Ok(reply) => convert::join_reply(reply),
             Err(error) => v1::JoinGroupReply {
                 error: error as i32,
@@ -183,6 +216,9 @@ impl GroupCoordinator for Groups {
 
     async fn sync_group(&self, request: Request<v1::SyncGroupRequest>) -> Reply<v1::SyncGroupReply> {
         let sync = convert::sync(request.into_inner());
+        if let Some(reply) = self.revocations.lock().sync(&sync) {
+            return Ok(Response::new(convert::sync_reply(reply)));
+        }
         let group = sync.group_id.clone();
         let answer = self.request(
             &group,
@@ -239,6 +275,11 @@ impl GroupCoordinator for Groups {
     async fn offset_commit(&self, request: Request<v1::OffsetCommitRequest>) -> Reply<v1::OffsetCommitReply> {
         let commit = convert::commit(request.into_inner());
         let (group, count) = (commit.group_id.clone(), commit.partitions.len());
+        let partitions = commit.partitions.iter().map(|one| TopicPartition {
+            topic: one.topic.clone(),
+            partition: one.partition,
+        });
+        let anonymous = commit.is_anonymous().then(|| Vec::from_iter(partitions));
         let answer = self.request(
             &group,
             move |id| Event::OffsetCommit(id, commit),
@@ -247,7 +288,19 @@ impl GroupCoordinator for Groups {
                 _ => None,
             },
         );
-        let errors = answer.await.unwrap_or_else(|error| vec![error; count]);
+        let errors = match anonymous {
+            Some(partitions) => {
+                self.admission
+                    .commit_anonymously(&group, &partitions, Box::pin(answer))
+                    .await
+            }
+            None => answer.await,
+        };
+        let errors = errors.unwrap_or_else(|error| match error {
+            // This is how Kafka refuses such a commit for a group with members.
+            ErrorCode::NonEmptyGroup => vec![ErrorCode::UnknownMemberId; count],
+            error => vec![error; count],
+        });
         Ok(Response::new(v1::OffsetCommitReply {
             errors: convert::codes(errors),
         }))
@@ -285,6 +338,20 @@ impl GroupCoordinator for Groups {
     async fn offset_delete(&self, request: Request<v1::OffsetDeleteRequest>) -> Reply<v1::OffsetDeleteReply> {
         let delete = convert::offset_delete(request.into_inner());
         let group = delete.group_id.clone();
+        let named = BTreeSet::from_iter(
+            delete
+                .partitions
+                .iter()
+                .map(|one| (one.topic.as_str(), one.partition)),
+        );
+        let deleted = |topic: &str, partition: i32| named.contains(&(topic, partition));
+        if let Err(error) = self.admission.check_deletion(&group, &deleted).await {
+            return Ok(Response::new(v1::OffsetDeleteReply {
+                error: error as i32,
+                partition_errors: Vec::new(),
+            }));
+        }
+        drop(named);
         let answer = self.request(
             &group,
             move |id| Event::OffsetDelete(id, delete),

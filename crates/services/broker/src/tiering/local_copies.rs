@@ -12,8 +12,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 use tracing::{error, warn};
 
+use super::RemoteLogs;
 use super::requests::{RequestError, RequestSender};
-use super::{RemoteLogs, remote_log_changed};
 
 /// The retention of other partitions waits at most this long for the object store.
 const CONFIRMATION_MAX: Duration = Duration::from_secs(10);
@@ -121,7 +121,7 @@ impl RequestSender {
         Ok(())
     }
 
-    /// Looks up the segments of the copies that only followers have, newest first. If it is cancelled, the progress counts.
+    /// Verifies the segments of the copies that only followers have, newest first. If it is cancelled, the progress counts.
     async fn confirm_followers_segments(&self) -> Result<(), RequestError> {
         let Some(start) = self.partition.unchecked_copies_start() else {
             return Ok(());
@@ -133,19 +133,7 @@ impl RequestSender {
             is_known.then(|| led.log.segments_between(start, led.copies.unchecked_end))
         });
         let segments = segments.flatten().ok_or(RequestError::UnconfirmedLeadership)?;
-        if !self.logs.inner.storage.store.has_checksums() {
-            self.verify_followers_segments(segments, start).await;
-            return Ok(());
-        }
-        for group in segments.rchunks(LOOKUPS_MAX) {
-            self.confirm_sizes(group).await?;
-            let found_start = group
-                .first()
-                .map_or(start, |first| first.id.base_offset.max(start));
-            remote.change(self.leader_epoch, |led| led.copies.unchecked_end = found_start);
-        }
-        remote.change(self.leader_epoch, |led| led.copies.unchecked_end = start);
-        remote_log_changed(&self.partition);
+        self.verify_followers_segments(segments, start).await;
         Ok(())
     }
 

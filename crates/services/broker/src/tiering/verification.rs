@@ -1,15 +1,11 @@
-//! Reads each segment right before its local copies are deleted, if the store has no checksums of its own.
+//! Checks that each segment's object is the one that was uploaded, right before its local copies are deleted.
 
 use std::time::Duration;
 
 use strom_broker_core::remote_log::SegmentBatches;
 use strom_broker_core::remote_log::manifests::is_unreadable;
-use strom_log::{ReadError, RecordHold};
-use strom_records::{Batch, BatchHeader, BatchIter};
 use strom_remote_log::{ConfirmedCopies, Event, RemoteSegment};
-use strom_tasks::join;
 use strom_types::Offset;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -22,9 +18,6 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 impl RequestSender {
     /// How far the local copies below `end` have intact segments. `None` if the leadership has ended.
     pub(super) async fn verified_end(&self, end: Offset) -> Option<Offset> {
-        if self.logs.inner.storage.store.has_checksums() {
-            return Some(end);
-        }
         let (remote, start) = (self.partition.remote(), self.partition.log().log_start_offset());
         let segments = remote.change(self.leader_epoch, |led| {
             led.log.segments_between(start.max(led.copies.verified_end), end)
@@ -87,7 +80,7 @@ impl RequestSender {
         let storage = &self.logs.inner.storage;
         let _permit = storage.segment_reads.acquire().await;
         let batches = SegmentBatches::new(storage.requests(), &self.folder(), segment);
-        let Err(error) = batches.verify(&self.local_batches(segment).await?).await else {
+        let Err(error) = batches.verify().await else {
             return Some(());
         };
         let (topic, partition) = (self.partition.topic(), self.partition.key().partition);
@@ -99,26 +92,6 @@ impl RequestSender {
         None
     }
 
-    /// The segment's first and last batch in the local log, as far as they can be compared. `None` if the log cannot be read.
-    async fn local_batches(&self, segment: RemoteSegment) -> Option<Vec<BatchHeader>> {
-        let remote = self.partition.remote();
-        let compacted_end = remote.change(self.leader_epoch, |led| led.log.compacted_end())?;
-        let held = RecordHold::new(self.partition.log());
-        let read = move || {
-            let mut batches = Vec::new();
-            for offset in [segment.id.base_offset, segment.end_offset - 1] {
-                match held.read(offset, 1, segment.end_offset) {
-                    Ok(chunk) => batches.extend(BatchIter::new(chunk.records).flatten().take(1)),
-                    Err(ReadError::OffsetOutOfRange { .. }) => {}
-                    Err(ReadError::Log(_)) => return None,
-                }
-            }
-            batches.retain(|batch| is_original(batch, held.start(), compacted_end));
-            Some(batches.iter().map(|batch| batch.header).collect())
-        };
-        join(spawn_blocking(read)).await
-    }
-
     fn record_checked(&self, start: Offset) -> Option<()> {
         let remote = self.partition.remote();
         remote.change(self.leader_epoch, |led| led.copies.unchecked_end = start)
@@ -128,31 +101,5 @@ impl RequestSender {
         self.partition.remote().change(self.leader_epoch, |led| {
             led.copies.verified_end = led.copies.verified_end.max(end);
         })
-    }
-}
-
-/// Whether a local batch is as it was appended. Each replica compacts by itself, and a purge rewrites the batch at the log start.
-fn is_original(batch: &Batch, log_start: Offset, compacted_end: Offset) -> bool {
-    let base = batch.header.base_offset;
-    (log_start == 0 || base > log_start) && base >= compacted_end && batch.verify_crc().is_ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use strom_records::{BatchBuilder, NewRecord};
-
-    use super::*;
-
-    #[test]
-    fn a_damaged_or_rewritten_local_batch_is_no_witness() {
-        let mut builder = BatchBuilder::new().base_offset(10);
-        builder.push(&NewRecord::default()).unwrap();
-        let mut batch = Batch::whole(builder.build().unwrap()).unwrap();
-        assert!(is_original(&batch, 9, 10));
-        assert!(!is_original(&batch, 10, 0) && !is_original(&batch, 0, 11));
-        let mut damaged = batch.bytes.to_vec();
-        *damaged.last_mut().unwrap() ^= 1;
-        batch.bytes = damaged.into();
-        assert!(!is_original(&batch, 9, 10));
     }
 }

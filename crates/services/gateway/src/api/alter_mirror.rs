@@ -38,9 +38,18 @@ async fn handle(call: Call, request: AlterMirrorRequest) -> AlterMirrorResponse 
     let mut outcome = changed
         .await
         .map_or_else(|failed| failed, |changed| changed.outcome(None));
+    let mut source_user = None;
     // The controllers have checked the feature level and the name.
     if outcome.is_ok() && i32::from(request.action) == i32::from(Action::CheckSource) {
-        outcome = check_source(&call, &request.mirror).await;
+        let replies = check_source(&call, &request.mirror).await;
+        if let Some(problem) = source_problem(&replies) {
+            outcome = ApiError::refused(ErrorCode::InvalidConfig, problem);
+        }
+        let user = replies
+            .into_iter()
+            .map(|(_, reply)| reply.source_user)
+            .all_equal_value();
+        source_user = user.ok().filter(|user| !user.is_empty()).map(ByteStr::from);
     }
     if outcome.is_ok() && !request.groups.is_empty() && !request.validate_only {
         // Brokers can copy offsets only once it exists.
@@ -49,12 +58,13 @@ async fn handle(call: Call, request: AlterMirrorRequest) -> AlterMirrorResponse 
     AlterMirrorResponse {
         error_code: outcome.code(),
         error_message: outcome.message,
+        source_user,
         ..Default::default()
     }
 }
 
 /// Asks each broker whether it can reach the source.
-async fn check_source(call: &Call, mirror: &str) -> ApiError {
+async fn check_source(call: &Call, mirror: &str) -> Vec<(BrokerId, v1::CheckSourceReply)> {
     let image = call.gateway.metadata().image();
     let brokers = image
         .live_brokers()
@@ -72,10 +82,7 @@ async fn check_source(call: &Call, mirror: &str) -> ApiError {
         });
         (broker.id, reply)
     });
-    match source_problem(&join_all(replies).await) {
-        Some(problem) => ApiError::refused(ErrorCode::InvalidConfig, problem),
-        None => ErrorCode::None.into(),
-    }
+    join_all(replies).await
 }
 
 /// `None` if all brokers have reached the same cluster.

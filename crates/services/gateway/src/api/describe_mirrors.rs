@@ -144,7 +144,10 @@ fn describe_topic(mirrored: &MirrorTopicImage, topic: &TopicImage, reports: &Bro
     let partitions = topic.partitions.keys().map(|&index| {
         let state = mirrored.partition(index);
         let key = TopicIdPartition::new(mirrored.id, index);
-        describe_partition(index, state, reports.partitions.get(&key))
+        MirrorPartition {
+            is_failed_over: mirrored.is_failed_over,
+            ..describe_partition(index, state, reports.partitions.get(&key))
+        }
     });
     MirrorTopic {
         topic: text(&mirrored.name),
@@ -161,6 +164,7 @@ fn describe_partition(
     let described = MirrorPartition {
         partition_index: index,
         state: i8::try_from(state.to_proto().state).unwrap_or(-1),
+        promoted_offset: state.promoted_offset().unwrap_or(-1),
         ..Default::default()
     };
     let described = match status {

@@ -19,7 +19,9 @@ use strom_metadata::{ConfigResource, DEAD_LETTER_FAILURES_LEVEL, Image, SHARE_GR
 use strom_proto::convert::{error_code, partition_key, topic_id_partition};
 use strom_proto::v1;
 use strom_security::acl::{Operation, ResourceType};
-use strom_types::{DEAD_LETTER_FAILURE_PREFIX, ErrorCode, Offset, TopicId, TopicIdPartition};
+use strom_types::{
+    DEAD_LETTER_FAILURE_PREFIX, DEAD_LETTERS_WAITING, ErrorCode, Offset, TopicId, TopicIdPartition,
+};
 
 use super::call::unary;
 use super::concurrent::join_all;
@@ -172,6 +174,18 @@ async fn dead_letter_failures(
     failures.collect()
 }
 
+/// A leader knows of waiting records only after a fetch. The coordinator always does.
+fn dead_letter_message(
+    failure: Option<&String>,
+    offset: Option<&v1::SharePartitionOffset>,
+) -> Option<ByteStr> {
+    let is_waiting = offset.is_some_and(|offset| offset.archiving_count > 0);
+    match failure {
+        Some(failure) => Some(format!("{DEAD_LETTER_FAILURE_PREFIX}{failure}").into()),
+        None => is_waiting.then(|| DEAD_LETTERS_WAITING.into()),
+    }
+}
+
 fn described(
     call: &Call,
     image: &Image,
@@ -193,9 +207,7 @@ fn described(
         }
     };
     let partition = |key: TopicIdPartition| Partition {
-        error_message: failures
-            .get(&key)
-            .map(|failure| ByteStr::from(format!("{DEAD_LETTER_FAILURE_PREFIX}{failure}"))),
+        error_message: dead_letter_message(failures.get(&key), offsets.get(&key)),
         ..partition(key, offsets.get(&key), ends.get(&key).copied())
     };
     let topics = match group.topics {
@@ -276,6 +288,17 @@ fn partition(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn waiting_dead_letters_are_reported_without_their_leader() {
+        for (archiving_count, expected) in [(0, None), (1, Some(DEAD_LETTERS_WAITING))] {
+            let offset = v1::SharePartitionOffset {
+                archiving_count,
+                ..Default::default()
+            };
+            assert_eq!(dead_letter_message(None, Some(&offset)).as_deref(), expected);
+        }
+    }
 
     #[test]
     fn finished_records_are_not_part_of_the_lag() {

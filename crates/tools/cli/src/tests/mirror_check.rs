@@ -9,7 +9,7 @@ use crate::ExitCode;
 /// Changes the source and this cluster.
 type Fault = fn(&mut MirrorCluster, &mut MirrorCluster);
 
-const FAULTS: [(&str, &str, Fault); 19] = [
+const FAULTS: [(&str, &str, Fault); 22] = [
     ("topics_not_copied", "clicks", |source, _| {
         source.topics.push(("clicks", 1));
     }),
@@ -84,6 +84,22 @@ const FAULTS: [(&str, &str, Fault); 19] = [
             source.hides = Some(ApiKey::DescribeTransactions);
         },
     ),
+    (
+        "not_checked",
+        "topics that the user may not describe",
+        |source, here| {
+            (source.has_acls, here.has_acls) = (true, true);
+            source.hidden_prefix = Some("audit-");
+        },
+    ),
+    (
+        "not_checked",
+        "groups that the user may not describe",
+        |source, _| source.is_restricted = true,
+    ),
+    ("not_checked", "another cluster than old", |source, _| {
+        source.id = Some("third");
+    }),
     ("acls_missing", "User:alice", |source, _| source.has_acls = true),
     ("not_checked", "ACLs", |source, _| source.is_restricted = true),
     ("not_checked", "this same cluster", |source, here| {

@@ -82,6 +82,8 @@ pub(super) struct MirrorCluster {
     pub(super) records: Vec<StoredRecord>,
     /// Refuses to describe unknown topics, or transactional ids.
     pub(super) hides: Option<ApiKey>,
+    /// Refuses to describe the topics with this prefix.
+    pub(super) hidden_prefix: Option<&'static str>,
     /// The changes that were requested. Clones share them.
     pub(super) changes: Arc<Mutex<Vec<String>>>,
 }
@@ -120,6 +122,7 @@ impl MirrorCluster {
             levels: (8, 8),
             records: Vec::new(),
             hides: None,
+            hidden_prefix: None,
             changes: Arc::default(),
         }
     }
@@ -178,6 +181,10 @@ impl MirrorCluster {
                     ..Default::default()
                 })
             }
+            ApiKey::DeleteTopics => {
+                self.changes.lock().unwrap().push("delete".to_owned());
+                call.reply(&DeleteTopicsResponse::default())
+            }
             ApiKey::DescribeMirrors => {
                 (self.progress)(&mut self.copy);
                 call.reply(&self.mirrors())
@@ -186,7 +193,7 @@ impl MirrorCluster {
         }
     }
 
-    fn answer(&self, call: &Call) -> Answer {
+    pub(super) fn answer(&self, call: &Call) -> Answer {
         let refusal = |otherwise: i16| match self.is_restricted {
             true => CLUSTER_AUTHORIZATION_FAILED,
             false => otherwise,
@@ -243,7 +250,9 @@ impl MirrorCluster {
         let mut metadata = call.metadata(&self.topics);
         metadata.cluster_id = self.id.map(Into::into);
         for topic in &mut metadata.topics {
-            if topic.error_code != 0 && self.hides == Some(call.key) {
+            let name = topic.name.as_deref().unwrap_or_default();
+            let is_hidden = self.hidden_prefix.is_some_and(|prefix| name.starts_with(prefix));
+            if is_hidden || (topic.error_code != 0 && self.hides == Some(call.key)) {
                 topic.error_code = TOPIC_AUTHORIZATION_FAILED;
             }
         }
@@ -316,6 +325,7 @@ impl MirrorCluster {
         });
         let mirror = DescribedMirror {
             groups: self.selected_groups.iter().map(|&name| name.into()).collect(),
+            source_cluster_id: Some("old".into()),
             forward_writes: self.forwards_writes,
             mirror_topics: topics.collect(),
             ..Default::default()

@@ -38,7 +38,7 @@ async fn the_promotion_waits_for_the_minute_and_names_known_producers() {
             producer_id: 7,
             ..Default::default()
         });
-        here.progress = |copy| copy.observed_ms += 20_000;
+        here.progress = |copy| copy.observed_ms += 15_000;
         let line = format!("promote old --all --yes{option}");
         let (ran, changes) = here.changed_by(&line, source).await;
         assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);

@@ -1,125 +1,81 @@
 //! `strom mirror recopy` deletes a failed topic only if the source has its records.
 
-use strom_kafka_codec::ApiKey;
-use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorPartition, MirrorTopic};
-use strom_kafka_codec::messages::fetch_response::{FetchableTopicResponse, PartitionData};
-use strom_kafka_codec::messages::list_offsets_response::{
-    ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
-};
-use strom_kafka_codec::messages::offset_fetch_response::{
-    OffsetFetchResponsePartition, OffsetFetchResponseTopic,
-};
-use strom_kafka_codec::messages::*;
-use strom_records::{BatchBuilder, NewRecord};
+use strom_config::FORMER_TOPIC_IDS;
+use strom_mirror::MirrorFailure;
 
-use super::fake_broker::{Answer, Call, FakeBroker};
-use super::mirror_create::versions;
-use super::strom;
+use super::mirror_clusters::{COPYING, MirrorCluster, OF_TOPIC, StoredRecord};
 use crate::ExitCode;
-use crate::kafka::consume::offsets::EARLIEST;
 
-const COPYING: i8 = 0;
 const FAILED: i8 = 4;
+/// The id of every scripted topic.
+const TOPIC_ID: &str = "00000000-0000-0000-0000-000000000007";
+const OTHER_ID: &str = "00000000-0000-0000-0000-000000000008";
+const FIRST: StoredRecord = (0, "a", Some("first"));
+const SECOND: StoredRecord = (1, "a", Some("second"));
+const OTHER: StoredRecord = (1, "b", Some("other"));
 
-/// A cluster whose `orders-0` has one record with this value, and whose group `billing` has an offset in it.
-fn answer(call: &Call, state: i8, value: &str) -> Answer {
-    match call.key {
-        ApiKey::ApiVersions => call.reply(&versions()),
-        ApiKey::DescribeMirrors => call.reply(&described(state)),
-        ApiKey::ListOffsets => call.reply(&offsets(&call.read())),
-        ApiKey::Fetch => call.reply(&fetched(value)),
-        ApiKey::ListGroups => call.reply(&ListGroupsResponse {
-            groups: vec![list_groups_response::ListedGroup {
-                group_id: "billing".into(),
-                ..Default::default()
-            }],
-            ..Default::default()
-        }),
-        ApiKey::OffsetFetch => call.reply(&OffsetFetchResponse {
-            topics: vec![OffsetFetchResponseTopic {
-                name: "orders".into(),
-                partitions: vec![OffsetFetchResponsePartition {
-                    committed_offset: 1,
-                    ..Default::default()
-                }],
-            }],
-            ..Default::default()
-        }),
-        ApiKey::DeleteTopics => call.reply(&DeleteTopicsResponse::default()),
-        _ => call.basics(&[("orders", 1)]),
-    }
+/// A source with these records, and a failed copy of `FIRST` and `SECOND` in which no group has an offset.
+fn clusters(records: &[StoredRecord]) -> (MirrorCluster, MirrorCluster) {
+    let (mut source, mut here) = (MirrorCluster::new("old"), MirrorCluster::new("new"));
+    (source.records, here.records) = (records.to_vec(), vec![FIRST, SECOND]);
+    (here.levels, here.copy.state, here.groups) = ((10, 10), FAILED, Vec::new());
+    (source, here)
 }
 
-fn described(state: i8) -> DescribeMirrorsResponse {
-    let topic = MirrorTopic {
-        topic: "orders".into(),
-        partitions: vec![MirrorPartition {
-            state,
-            ..Default::default()
-        }],
-    };
-    DescribeMirrorsResponse {
-        mirrors: vec![DescribedMirror {
-            mirror_topics: vec![topic],
-            ..Default::default()
-        }],
-        ..Default::default()
-    }
-}
-
-fn offsets(request: &ListOffsetsRequest) -> ListOffsetsResponse {
-    ListOffsetsResponse {
-        topics: vec![ListOffsetsTopicResponse {
-            name: "orders".into(),
-            partitions: vec![ListOffsetsPartitionResponse {
-                offset: i64::from(request.topics[0].partitions[0].timestamp != EARLIEST),
-                ..Default::default()
-            }],
-        }],
-        ..Default::default()
-    }
-}
-
-fn fetched(value: &str) -> FetchResponse {
-    let mut batch = BatchBuilder::new();
-    let record = NewRecord {
-        value: Some(value.as_bytes()),
-        ..Default::default()
-    };
-    batch.push(&record).unwrap();
-    FetchResponse {
-        responses: vec![FetchableTopicResponse {
-            topic: "orders".into(),
-            partitions: vec![PartitionData {
-                records: Some(batch.build().unwrap()),
-                ..Default::default()
-            }],
-            ..Default::default()
-        }],
-        ..Default::default()
-    }
+/// Both outcomes contain a part of the message.
+async fn assert_recopy(
+    (source, here): (MirrorCluster, MirrorCluster),
+    options: &str,
+    outcome: Result<&str, &str>,
+) {
+    let line = format!("recopy old --topics orders {options}");
+    let (ran, changes) = here.changed_by(line.trim_end(), source).await;
+    assert_eq!(changes.len(), usize::from(outcome.is_ok()), "{line}: {}", ran.err);
+    assert_eq!(ran.code == ExitCode::Ok, outcome.is_ok(), "{line}: {}", ran.err);
+    let (Ok(message) | Err(message)) = outcome;
+    assert!(ran.err.contains(message), "{line}: {}", ran.err);
 }
 
 #[tokio::test]
 async fn records_that_only_this_cluster_has_are_deleted_only_by_force() {
-    for (state, at_source, options, deletions, message) in [
-        (FAILED, "copied", "--yes", 1, "billing"),
-        (FAILED, "other", "--yes", 0, "failover"),
-        (FAILED, "other", "--yes --force", 1, "billing"),
-        (FAILED, "copied", "", 0, "--yes"),
-        (COPYING, "copied", "--yes --force", 0, "no failed topic"),
+    for (state, last, options, outcome) in [
+        (FAILED, SECOND, "--yes", Ok("copying orders")),
+        (FAILED, OTHER, "--yes", Err("failover")),
+        (FAILED, OTHER, "--yes --force", Ok("copying orders")),
+        (FAILED, SECOND, "", Err("--yes")),
+        (COPYING, SECOND, "--yes --force", Err("no failed topic")),
     ] {
-        let source = FakeBroker::start(move |call| answer(call, state, at_source)).await;
-        let here = FakeBroker::start(move |call| answer(call, state, "copied")).await;
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), format!("bootstrap.servers={}", source.address)).unwrap();
-        let line = format!(
-            "mirror recopy old --topics orders --source-config {} {options}",
-            file.path().display()
-        );
-        let ran = strom(&here.address, line.trim_end(), "").await;
-        assert_eq!(here.count(ApiKey::DeleteTopics), deletions, "{line}: {}", ran.err);
-        assert_eq!(ran.code == ExitCode::Ok, deletions == 1, "{line}: {}", ran.err);
-        assert!(ran.err.contains(message), "{line}: {}", ran.err);
+        let (source, mut here) = clusters(&[FIRST, last]);
+        here.copy.state = state;
+        assert_recopy((source, here), options, outcome).await;
+    }
+}
+
+#[tokio::test]
+async fn a_compaction_gap_needs_no_force_while_the_source_has_the_same_log() {
+    for (record, id, outcome) in [
+        (SECOND, TOPIC_ID, Ok("copying orders")),
+        (SECOND, OTHER_ID, Err("at offset 0")),
+        (FIRST, TOPIC_ID, Err("at offset 1")),
+        (OTHER, TOPIC_ID, Err("at offset 1")),
+    ] {
+        let (source, mut here) = clusters(&[record]);
+        here.copy.detail = MirrorFailure::Compacted { offset: 2 }.to_string().into();
+        here.configs.push((FORMER_TOPIC_IDS, id, OF_TOPIC));
+        assert_recopy((source, here), "--yes", outcome).await;
+    }
+}
+
+#[tokio::test]
+async fn offsets_are_dropped_only_on_request() {
+    for (last, options, outcome) in [
+        (SECOND, "--yes", Err("billing")),
+        (SECOND, "--yes --drop-offsets", Ok("billing")),
+        (OTHER, "--yes --drop-offsets", Err("failover")),
+        (OTHER, "--yes --force", Ok("billing")),
+    ] {
+        let (source, mut here) = clusters(&[FIRST, last]);
+        here.groups.clone_from(&source.groups);
+        assert_recopy((source, here), options, outcome).await;
     }
 }

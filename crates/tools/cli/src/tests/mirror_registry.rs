@@ -69,6 +69,23 @@ async fn the_topic_of_a_running_registry_is_not_promoted_by_its_name() {
 }
 
 #[tokio::test]
+async fn the_topic_of_a_registry_is_promoted_without_its_source_only_by_force() {
+    let (_, mut here) = clusters();
+    let here = FakeBroker::start(move |call| here.serve(call)).await;
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("missing");
+    let line = format!(
+        "mirror promote old --topics _schemas --yes --source-config {}",
+        file.display()
+    );
+    let ran = strom(&here.address, &line, "").await;
+    assert_eq!(ran.code, ExitCode::Failed, "{}", ran.err);
+    assert!(ran.err.contains("whether the old registry"), "{}", ran.err);
+    let ran = strom(&here.address, &format!("{line} --force"), "").await;
+    assert!(ran.err.contains("promoted 1 topic"), "{}", ran.err);
+}
+
+#[tokio::test]
 async fn a_move_that_could_lose_schemas_is_refused() {
     type Fault = fn(&mut MirrorCluster, &mut MirrorCluster);
     let faults: [(&str, Fault); 7] = [
@@ -136,7 +153,7 @@ async fn a_plan_names_ids_that_mean_another_schema_here() {
         .await;
         assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
         assert_eq!(
-            ran.out.contains("old registry: 7 (orders-value)"),
+            ran.out.contains("old registry: 7 (audit-value)"),
             is_named,
             "{}",
             ran.out
@@ -162,4 +179,26 @@ async fn a_failover_of_any_topic_shows_the_lag_of_the_schemas() {
     .await;
     let text = "_schemas lacks at least 2 records, and was last complete 9 s ago";
     assert!(ran.err.contains(text), "{}", ran.err);
+}
+
+#[tokio::test]
+async fn no_mirror_is_created_if_its_ids_mean_other_schemas_here() {
+    for (own, option, code, created) in [
+        (ORDERS, "", ExitCode::Ok, 1),
+        (AUDIT, "", ExitCode::Failed, 0),
+        (AUDIT, " --no-schema-check", ExitCode::Ok, 1),
+    ] {
+        let line = format!("create old --yes --no-acls --no-quotas{option}");
+        let here = MirrorCluster::with_registry("new", &[own]);
+        let (ran, changes) = here.changed_by(&line, clusters().0).await;
+        assert_eq!((ran.code, changes.len()), (code, created), "{}", ran.err);
+    }
+}
+
+#[tokio::test]
+async fn a_hidden_topic_does_not_count_as_a_registry_without_schemas() {
+    let mut here = MirrorCluster::with_registry("new", &[]);
+    (here.topics, here.hides) = (Vec::new(), Some(strom_kafka_codec::ApiKey::Metadata));
+    let ran = run("create old --yes --no-acls --no-quotas", clusters().0, here).await;
+    assert!(ran.err.contains("cannot be compared"), "{}", ran.err);
 }

@@ -2,6 +2,7 @@
 
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::*;
+use strom_types::DEAD_LETTERS_WAITING;
 
 use super::doctor::assert_found;
 use super::fake_broker::{Answer, Call, FakeBroker};
@@ -164,6 +165,24 @@ async fn changes_that_drop_waiting_dead_letters_warn_of_it() {
 }
 
 #[tokio::test]
+async fn waiting_dead_letters_need_no_known_failure_for_a_warning() {
+    for (error_code, warning) in [(0, "run a consumer"), (30, "cannot check")] {
+        let broker = FakeBroker::start(move |call| match call.key {
+            ApiKey::DescribeShareGroupOffsets => {
+                let mut response = offsets();
+                response.groups[0].error_code = error_code;
+                response.groups[0].topics[0].partitions[0].error_message = Some(DEAD_LETTERS_WAITING.into());
+                call.reply(&response)
+            }
+            _ => failing(call),
+        })
+        .await;
+        let ran = strom(&broker.address, "group delete idle --yes", "").await;
+        assert!(ran.err.contains(warning), "{}", ran.err);
+    }
+}
+
+#[tokio::test]
 async fn a_failure_of_the_dead_letter_topic_is_shown_once() {
     let broker = FakeBroker::start(failing).await;
     let ran = strom(&broker.address, "group describe workers -o table", "").await;
@@ -198,9 +217,9 @@ async fn changes_of_offsets_explain_what_is_wrong() {
     }
 }
 
-#[tokio::test]
-async fn the_doctor_accepts_share_groups_and_groups_that_were_just_deleted() {
-    let broker = FakeBroker::start(|call| match call.key {
+/// Adds the share group `workers`, and a group that is listed but no longer exists.
+async fn with_listed_groups(cluster: ScriptedCluster) -> FakeBroker {
+    FakeBroker::start(move |call| match call.key {
         ApiKey::ListGroups => {
             let listed = |(id, kind): (&'static str, &'static str)| list_groups_response::ListedGroup {
                 group_id: id.into(),
@@ -221,9 +240,37 @@ async fn the_doctor_accepts_share_groups_and_groups_that_were_just_deleted() {
         | ApiKey::DescribeGroups
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::ShareGroupDescribe => answer(call),
-        _ => ScriptedCluster::healthy().answer(call),
+        _ => cluster.answer(call),
     })
-    .await;
+    .await
+}
+
+#[tokio::test]
+async fn the_doctor_reports_a_compacted_dead_letter_topic() {
+    for (is_enabled, policy, is_reported) in [
+        ("true", "compact,delete", true),
+        ("true", "delete", false),
+        ("false", "compact", false),
+    ] {
+        let mut cluster = ScriptedCluster::healthy();
+        cluster.topic_configs.extend([
+            ("errors.deadletterqueue.group.enable", is_enabled),
+            ("cleanup.policy", policy),
+        ]);
+        let broker = with_listed_groups(cluster).await;
+        let ran = strom(&broker.address, "cluster doctor -o json", "").await;
+        assert_eq!(
+            ran.out.contains("topic orders is compacted"),
+            is_reported,
+            "{}",
+            ran.out
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_doctor_accepts_share_groups_and_groups_that_were_just_deleted() {
+    let broker = with_listed_groups(ScriptedCluster::healthy()).await;
     let ran = strom(&broker.address, "cluster doctor -o json", "").await;
     assert_eq!(ran.code, ExitCode::Ok, "{}", ran.out);
     assert_found(&ran, "groups", &["no problem in 1 group"]);

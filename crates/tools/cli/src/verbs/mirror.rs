@@ -1,6 +1,7 @@
 //! `strom mirror`: copies topics and groups from another Kafka cluster, and moves clients to this one.
 
 mod alter;
+mod append_late;
 mod check;
 mod committed_records;
 mod create;
@@ -10,14 +11,17 @@ mod direct_writes;
 mod durability;
 mod failover;
 mod last_values;
+mod late_records;
 mod move_application;
 mod move_registry;
 mod names;
 mod plan;
 mod promote;
+mod quotas;
 mod recopy;
 mod registry;
 mod revert;
+mod schema_ids;
 mod source;
 mod switch;
 mod topic_table;
@@ -43,6 +47,7 @@ Examples:
   strom mirror revert old --topics orders          makes promoted topics follow the source again
   strom mirror move-registry old                   takes over the topic of the source's schema registry
   strom mirror recopy old --topics orders          copies a failed topic again
+  strom mirror append-late old --all               appends records that the source got after the promotion
   strom mirror failover old --all                  promotes without the source cluster
 
 Each broker finds the source cluster in /etc/strom/mirrors/NAME.properties: bootstrap.servers, and other client
@@ -71,6 +76,7 @@ enum MirrorVerb {
     Revert(revert::RevertArgs),
     MoveRegistry(move_registry::MoveRegistryArgs),
     Recopy(recopy::RecopyArgs),
+    AppendLate(append_late::AppendLateArgs),
     Failover(failover::FailoverArgs),
     Delete(delete::DeleteArgs),
 }
@@ -104,8 +110,9 @@ pub(crate) async fn run(args: MirrorArgs, output: &mut Output) -> Result<(), Err
             Box::pin(move_registry::run(registry, &args.connect, output)).await
         }
         MirrorVerb::Recopy(recopy) => Box::pin(recopy::run(recopy, &args.connect, output)).await,
+        MirrorVerb::AppendLate(late) => Box::pin(append_late::run(late, &args.connect, output)).await,
         MirrorVerb::Failover(args) => failover::run(args, &client, output).await,
-        MirrorVerb::Delete(args) => delete::run(args, &client, output).await,
+        MirrorVerb::Delete(delete) => Box::pin(delete::run(delete, &args.connect, output)).await,
     }
 }
 

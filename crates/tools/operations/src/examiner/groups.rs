@@ -25,6 +25,7 @@ const CONNECT_COMMIT_INTERVAL_MS: u64 = 60_000;
 #[derive(Default)]
 pub(super) struct ConsumerFacts {
     groups: Vec<GroupFacts>,
+    compacted_dead_letter_topics: Vec<String>,
     start_offsets: Offsets,
     stable_offsets: Offsets,
     gaps: Vec<String>,
@@ -33,6 +34,7 @@ pub(super) struct ConsumerFacts {
 impl ConsumerFacts {
     pub(super) fn add_to(self, facts: &mut Facts) {
         facts.groups = self.groups;
+        facts.compacted_dead_letter_topics = self.compacted_dead_letter_topics;
         facts.start_offsets = self.start_offsets;
         facts.stable_offsets = self.stable_offsets;
         facts.gaps.extend(self.gaps);
@@ -129,12 +131,34 @@ pub(super) async fn complete(
     );
     let start_offsets = or_gap(starts, &mut gaps);
     confirm_losses(client, &mut groups, &start_offsets).await;
+    let compacted = compacted_dead_letter_topics(client, topics, &groups).await;
     ConsumerFacts {
         groups,
+        compacted_dead_letter_topics: or_gap(compacted, &mut gaps),
         start_offsets,
         stable_offsets: or_gap(stables, &mut gaps),
         gaps,
     }
+}
+
+async fn compacted_dead_letter_topics(
+    client: &Client,
+    topics: &[TopicView],
+    groups: &[GroupFacts],
+) -> Result<Vec<String>, KafkaError> {
+    if !groups.iter().any(|group| group.progress.is_share_group) {
+        return Ok(Vec::new());
+    }
+    let mut names = Vec::from_iter(topics.iter().map(|topic| topic.name.clone()));
+    for (key, wanted) in [
+        ("errors.deadletterqueue.group.enable", "true"),
+        ("cleanup.policy", "compact"),
+    ] {
+        let mut values = client.topics_config(&names, key).await?;
+        values.retain(|_, value| value.to_ascii_lowercase().contains(wanted));
+        names = values.into_keys().collect();
+    }
+    Ok(names)
 }
 
 fn key_of(partition: &PartitionProgress) -> TopicPartition {

@@ -1,7 +1,7 @@
 //! The sentences of a report about side effects, and about the letters that need no action.
 
 use strom_redrive::{RedriveReport, TopicReport};
-use strom_types::quantity;
+use strom_types::{REDRIVE_TOPIC_SUFFIX, quantity};
 
 use crate::partition_names::named;
 
@@ -35,7 +35,7 @@ pub(super) fn notes(report: &RedriveReport, is_compacted: bool) -> Vec<String> {
     }
     if report.first_run && report.records > 0 && !report.executed {
         notes.push(format!(
-            "{source}.strom-redrive has no progress of this group, so no letter counts as sent back."
+            "{source}{REDRIVE_TOPIC_SUFFIX} has no progress of this group, so no letter counts as sent back."
         ));
     }
     if is_compacted {

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use strom_config::FORMER_TOPIC_IDS;
 use strom_kafka_client::consume::offsets::stored_range;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
 use strom_redrive::{Obstacle, OriginalTopic, PendingWrite, Run, StoredRecord, TopicIds, check_stored};
 use strom_types::Offset;
 
-use super::record_reader::RecordReader;
+use crate::record_reader::RecordReader;
 
 /// Kafka's default of `max.message.bytes`, for users that may not describe the topic's configs.
 const MESSAGE_BYTES_DEFAULT: usize = 1_048_588;
@@ -119,7 +120,7 @@ pub(super) async fn describe(client: &Client, name: &str) -> Result<Option<Origi
     let keeps_timestamps = value("message.timestamp.type").as_deref() == Some("CreateTime");
     let age_ms_max = value("message.timestamp.before.max.ms").filter(|_| keeps_timestamps);
     Ok(Some(OriginalTopic {
-        ids: TopicIds::new(topic.id, &value("strom.former.topic.ids").unwrap_or_default()),
+        ids: TopicIds::new(topic.id, &value(FORMER_TOPIC_IDS).unwrap_or_default()),
         partitions: topic.partitions.len(),
         message_bytes_max: limit.unwrap_or(MESSAGE_BYTES_DEFAULT),
         is_compacted: value("cleanup.policy").map(|policy| policy.contains("compact")),

@@ -1,24 +1,18 @@
 //! Stores checkpoints in a compacted topic beside the dead-letter topic.
 //!
 //! Committed offsets would expire after a week without a run. The next run would then send all letters again.
+//! For the same reason, the controller refuses to delete this topic while the dead-letter topic exists.
 
-use std::time::Duration;
-
-use strom_kafka_client::admin::topic_changes::{NewTopic, create_topic};
-use strom_kafka_client::consume::offsets::{LATEST, offset_at, stored_range};
-use strom_kafka_client::{Client, Deadline, KafkaError, TopicPartition};
+use strom_config::FORMER_TOPIC_IDS;
+use strom_kafka_client::consume::offsets::stored_range;
+use strom_kafka_client::{Client, Deadline, TopicPartition};
 use strom_records::{BatchBuilder, Codec, Compression, NewRecord, Record};
 use strom_redrive::{Checkpoint, RedriveProgress, TopicIds};
-use strom_types::{ErrorCode, Offset, WallMs};
-use tokio::time::sleep;
+use strom_types::{REDRIVE_TOPIC_SUFFIX, WallMs};
 
 use super::error::RedriveError;
-use super::record_reader::RecordReader;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a preview waits for open transactions. Only a run can abort that of a killed run.
-const PREVIEW_WAIT: Duration = Duration::from_secs(2);
-const FORMER_IDS_HEADER: &str = "strom.former.topic.ids";
+use crate::checkpoint_topic::{self, PREVIEW_WAIT, wait_until_stable};
+use crate::record_reader::RecordReader;
 
 /// The keys of checkpoints are `SLOT/ID/GROUP`, with the id of the dead-letter topic. A header has its former ids.
 pub(super) struct ProgressTopic {
@@ -31,7 +25,7 @@ pub(super) struct ProgressTopic {
 impl ProgressTopic {
     pub(super) fn new(dead_letter_topic: &str, ids: TopicIds, group: &str) -> Self {
         ProgressTopic {
-            key: TopicPartition::new(&format!("{dead_letter_topic}.strom-redrive"), 0),
+            key: TopicPartition::new(&format!("{dead_letter_topic}{REDRIVE_TOPIC_SUFFIX}"), 0),
             ids,
             group: group.to_owned(),
         }
@@ -39,24 +33,7 @@ impl ProgressTopic {
 
     /// Creates the topic unless it exists.
     pub(super) async fn create(&self, client: &Client) -> Result<(), RedriveError> {
-        let names = [self.key.topic.to_string()];
-        if client.existing_topics(&names).await?.is_empty() {
-            let topic = NewTopic {
-                name: &self.key.topic,
-                partitions: Some(1),
-                replication_factor: None,
-                // The active segment is not compacted, and every run reads it.
-                configs: vec![("cleanup.policy", "compact"), ("segment.bytes", "4194304")],
-                validate_only: false,
-            };
-            if let Err(error) = create_topic(client, &topic).await
-                && error.code() != Some(ErrorCode::TopicAlreadyExists)
-            {
-                return Err(error.into());
-            }
-        }
-        let policies = client.topics_config(&names, "cleanup.policy").await?;
-        match policies.values().all(|policy| policy == "compact") {
+        match checkpoint_topic::create(client, &self.key.topic).await? {
             true => Ok(()),
             false => Err(RedriveError::NotCompacted(self.key.topic.to_string())),
         }
@@ -87,7 +64,7 @@ impl ProgressTopic {
         deadline: Deadline,
     ) -> Result<(RedriveProgress, bool), RedriveError> {
         let stored = stored_range(client, &self.key).await?;
-        let stable = self.wait_until_stable(client, stored.end, deadline).await?;
+        let stable = wait_until_stable(client, &self.key, stored.end, deadline).await?;
         let mut reader = RecordReader::new(client, self.key.clone(), stored.start..stable, true);
         let mut progress = RedriveProgress::default();
         while let Some(next) = reader.next_record().await? {
@@ -109,24 +86,9 @@ impl ProgressTopic {
         let header = checkpoint
             .headers
             .iter()
-            .find(|header| header.key == FORMER_IDS_HEADER);
+            .find(|header| header.key == FORMER_TOPIC_IDS);
         let former = header.and_then(|header| header.value).unwrap_or_default();
         TopicIds::parse(id, &String::from_utf8_lossy(&former))
-    }
-
-    async fn wait_until_stable(
-        &self,
-        client: &Client,
-        end: Offset,
-        deadline: Deadline,
-    ) -> Result<Offset, KafkaError> {
-        loop {
-            let stable = offset_at(client, &self.key, LATEST, true).await?;
-            if stable >= end || deadline.has_passed() {
-                return Ok(stable);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
     }
 
     /// The batch that stores a checkpoint, and its partition.
@@ -142,7 +104,7 @@ impl ProgressTopic {
             timestamp,
             key: Some(key.as_bytes()),
             value: Some(value.as_slice()),
-            headers: &[(FORMER_IDS_HEADER.as_bytes(), Some(former.as_bytes()))],
+            headers: &[(FORMER_TOPIC_IDS.as_bytes(), Some(former.as_bytes()))],
         };
         let mut batch = BatchBuilder::new().compression(Compression::of(Codec::Lz4));
         batch.push(&record).map_err(|error| self.invalid(&error))?;

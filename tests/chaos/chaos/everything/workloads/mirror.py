@@ -141,7 +141,7 @@ class Mirror(Workload):
 
     def attempt(self, verb: str, *arguments: str) -> subprocess.CompletedProcess[str]:
         nodes = self.run.nodes
-        if verb in ("check", "move-registry", "recopy"):
+        if verb in ("append-late", "check", "move", "move-registry", "plan", "recopy"):
             arguments += ("--source-config", str(self.source.dir / f"{NAME}.properties"))
         return subprocess.run(
             [nodes.binary, "mirror", verb, NAME, *arguments, "-b", nodes.bootstrap], env=environment(nodes.access_key),
@@ -163,10 +163,11 @@ class Mirror(Workload):
         if unexpected := [each for each in broken if each["topic"] not in behind]:
             raise ScenarioFailed(f"the mirror has given up: {unexpected}")
         for name in sorted(behind):
-            self.run.log(f"mirror: recopy {name}")
-            # The copy has records that the source has compacted, so the command refuses without --force.
-            self.command("recopy", "--topics", name, "--yes", "--force")
-            self.run.figures["recopies"] += 1
+            # The command refuses while the source is down. The topic then stays FAILED, and can still be failed over.
+            done = self.attempt("recopy", "--topics", name, "--yes")
+            self.run.log(f"mirror: recopy {name}: exit code {done.returncode} {' '.join(done.stderr.split())[-200:]}")
+            if not done.returncode:
+                self.run.figures["recopies"] += 1
         return {topic["topic"]: topic["state"] for topic in described["topics"]}
 
     def wait(self, what: str, condition: Callable[[], object], seconds: float = DEADLINE_S) -> None:

@@ -7,18 +7,19 @@ from chaos.everything import schema_checker
 from chaos.everything.backup import CommandFailed, wait_until_stable
 from chaos.everything.client import FAILURES, TOPIC, Refused
 from chaos.everything.features import knows_key
-from chaos.everything.ledger import Topic
 from chaos.everything.log_checker import Anomaly, PartitionLog, check_logs
 from chaos.everything.mirror_checker import TARGET
 from chaos.everything.registry_client import NOT_FOUND
 from chaos.everything.run import Workload
 from chaos.everything.schema_checker import Version
+from chaos.everything.share_checker import without_redriven
 from chaos.everything.source_run import SourceRun
 from chaos.everything.workloads import share_group
 from chaos.everything.workloads.mirror import PROMOTION_DEADLINE_S, SCHEMAS, Mirror
+from chaos.everything.workloads.mirror_redrives import Redrives
 from chaos.everything.workloads.producers import IdempotentProducer
 from chaos.everything.workloads.schemas import VALIDATED, VALUE_SUBJECT, RegistryClients, Schemas, lasting
-from chaos.everything.workloads.share_group import DEAD_LETTERS, ShareGroup
+from chaos.everything.workloads.share_group import ShareGroup
 from chaos.everything.workloads.topics import Compaction, PlainTopic, Retention
 from chaos.everything.workloads.transactions import Transactions
 
@@ -43,7 +44,7 @@ class AnyTopic(Workload):
         features = {name.removeprefix("mirror-") for name in run.features if name.startswith("mirror-")}
         self.view = SourceRun(run, self.mirror.source, features | run.features & {"clocks", "all-clocks", "late-compaction"})
         optional = [kind for kind in (Compaction, Retention, Transactions, ShareGroup) if kind.name in features]
-        kinds = [PlainTopic, IdempotentProducer, *optional, *[Schemas] * ("registry" in features)]
+        kinds = [PlainTopic, IdempotentProducer, *optional, *[Schemas] * ("registry" in features), *[Redrives] * ("dead-letters" in features)]
         self.guests = self.view.workloads = [kind(self.view) for kind in kinds]
         for nodes in (run.nodes, self.mirror.source):
             self.view.use(nodes)
@@ -55,15 +56,13 @@ class AnyTopic(Workload):
         for guest in self.guests:
             guest.prepare()
         if "registry" in view.features:
-            (topic,) = view.ledger.internal_topics
+            topic = next(topic for topic in view.ledger.internal_topics if topic.name == SCHEMAS)
             topic.is_mirrored = True
             # No command copies the registry's topic again.
             topic.config.pop("delete.retention.ms", None)
             view.retry(f"reconfigure {SCHEMAS}", lambda: view.client.configure(TOPIC, SCHEMAS, {"delete.retention.ms": None}))
         if "share-group" in view.features:
             self.mirror.groups.append(share_group.NAME)
-        if "dead-letters" in view.features:
-            view.ledger.internal_topics.append(Topic(DEAD_LETTERS, 1, {"segment.ms": "600000"}, is_mirrored=True))
         if "mirror-promotion" in self.run.features:
             self.mirror.companions += [topic.name for topic in view.ledger.topics + view.ledger.internal_topics]
 
@@ -132,8 +131,9 @@ class AnyTopic(Workload):
     def log_anomalies(self) -> list[Anomaly]:
         """The target has all that either cluster has acknowledged."""
         run, ledger = self.run, self.view.ledger
+        redriven = share_group.NAME if "dead-letters" in self.view.features else None
         logs = [
-            PartitionLog(topic, partition, log) for topic in ledger.topics
+            PartitionLog(topic, partition, without_redriven(log) if topic.name == redriven else log) for topic in ledger.topics
             for partition, log in run.read(run.nodes, topic.name, topic.partitions).items()
         ]
         return list(check_logs(ledger, logs, time.time()))

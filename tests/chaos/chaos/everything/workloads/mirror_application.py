@@ -55,6 +55,8 @@ class StatefulApplication(MovingGroup):
 
     name, needs, gives_way_to, probability = "mirror-application", ("mirror", "mirror-forwarding"), ("mirror-failover",), 0.7
     instance_type = CountingInstance
+    # An instance in the source would write to a changelog that may be promoted.
+    may_stray = False
 
     def prepare(self) -> None:
         super().prepare()

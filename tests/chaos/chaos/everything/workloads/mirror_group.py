@@ -21,6 +21,8 @@ PROTOCOLS = [
     {"group.protocol": "classic", "session.timeout.ms": SESSION_MS, "heartbeat.interval.ms": 1000},
     {"group.protocol": "consumer"},
 ]
+# An instance without partitions for so long is kept out of its group. An ordinary rebalance is shorter.
+KEPT_OUT_S = 3
 
 
 class Instance:
@@ -30,6 +32,8 @@ class Instance:
 
     def __init__(self, mirror: Mirror, protocol: dict[str, object], stay: Stay) -> None:
         self.mirror, self.stay, self.has_joined = mirror, stay, False
+        # When it last had partitions.
+        self.assigned_at = 0.0
         self.leaving = threading.Event()
         self.consumer = Consumer(mirror.client_config(stay.side) | protocol | {
             "group.id": self.group, "enable.auto.commit": False, "auto.offset.reset": "earliest",
@@ -53,7 +57,10 @@ class Instance:
                     key, record_id = (message.topic(), message.partition()), int(dict(message.headers())["id"])
                     self.stay.received.setdefault((*key, message.offset(), record_id), received_at)
                     positions[key] = message.offset() + 1
-                self.has_joined |= bool(self.consumer.assignment())
+                if self.consumer.assignment():
+                    self.has_joined, self.assigned_at = True, time.time()
+                else:
+                    positions = {}
                 if positions and self.commit(positions):
                     self.stay.committed |= positions
                     positions = {}
@@ -82,7 +89,7 @@ class Instance:
 
 class MovingGroup(Workload):
     name, needs, probability = "mirror-group", ("mirror",), 0.75
-    instance_type = Instance
+    instance_type, may_stray = Instance, True
 
     def configure(self) -> None:
         group_settings = {key: value for key, value in SOURCE_SETTINGS.items() if key.startswith("group.")}
@@ -100,6 +107,8 @@ class MovingGroup(Workload):
     def start(self) -> None:
         self.protocol = self.rng.choice(PROTOCOLS)
         self.stays: list[Stay] = []
+        # Shared by all instances that start in the source out of turn. They may repeat records.
+        self.stray_stay = Stay(SOURCE)
         self.instance = self.begin(Stay(SOURCE))
         self.instance.wait_until_joined()
         self.run.spawn(self.name, self.travel, self.run.calm)
@@ -120,6 +129,8 @@ class MovingGroup(Workload):
 
     def travel(self) -> None:
         self.move()
+        if self.may_stray and StrayInstance.name in self.run.features:
+            self.stray_repeatedly()
         while self.mirror.forwards and not self.run.calm.is_set():
             # The group may wait for a backlog, which is throttled until the faults have ended.
             self.instance.wait_until_joined(unless=self.run.calm)
@@ -140,6 +151,32 @@ class MovingGroup(Workload):
             old.stop()
         finally:
             self.application.busy.release()
+
+    def stray_repeatedly(self) -> None:
+        """Also once after the faults, unless the group still waits for a backlog."""
+        calm, instance = self.run.calm, self.instance
+        instance.wait_until_joined(unless=calm if "mirror-backlog" in self.run.features else None)
+        while instance.has_joined:
+            self.work()
+            self.stray()
+            self.mirror.wait("the group returns to the target", lambda: calm.is_set() or instance.assigned_at > self.stray_stay.left_at)
+            if calm.is_set():
+                return
+
+    def stray(self) -> None:
+        """The instance in the target keeps running, and must lose its partitions."""
+        self.run.log(f"the group {GROUP} starts an instance in the source out of turn")
+        stray = Instance(self.mirror, self.protocol, self.stray_stay)
+        try:
+            stray.wait_until_joined()
+            joined_at = time.time()
+            with self.run.reporting("mirror.both-sides"):
+                what = "the target keeps the group's member out while it has one in the source"
+                self.mirror.wait(what, lambda: time.time() - max(joined_at, self.instance.assigned_at) > KEPT_OUT_S)
+        finally:
+            stray.stop()
+        self.run.log(f"the group {GROUP} has left the source again")
+        self.run.figures["stray_instances"] += 1
 
     def visit_source(self) -> None:
         """Goes back as the guide says. If the source does not answer later, the target uses its own offsets."""
@@ -187,7 +224,7 @@ class MovingGroup(Workload):
                 missing |= {(topic.name, partition, entry.offset, entry.id) for entry in log.entries}
 
         def has_all() -> bool:
-            missing.difference_update(*(list(stay.received) for stay in self.stays))
+            missing.difference_update(*(list(stay.received) for stay in [*self.stays, self.stray_stay]))
             return not missing
 
         wait_for("the group begins in the target", lambda: has_all() or self.instance.has_joined, DEADLINE_S)
@@ -200,3 +237,12 @@ class MovingGroup(Workload):
                 wait_for("the group catches up", has_all, DEADLINE_S)
         for topic, partition, offset, record_id in sorted(missing):
             run.violation("mirror.skipped", f"the group did not get record {record_id} at offset {offset} of {topic}-{partition}")
+
+
+class StrayInstance(Workload):
+    """After the move, an instance starts with the source's address, as in the rollback of a deployment."""
+
+    name, needs, probability = "mirror-stray", ("mirror", "mirror-forwarding", "mirror-group"), 0.5
+    gives_way_to = ("mirror-failover",)
+    # Releases without this command let the group work in both clusters.
+    server_key = "strom mirror move-registry"

@@ -11,10 +11,12 @@ from chaos.everything.client import GROUP
 from chaos.everything.ledger import Record, Topic
 from chaos.everything.nodes import DEADLINE_S
 from chaos.everything.run import Run, Workload
-from chaos.everything.share_checker import Delivery, Polls, check_deliveries, check_fairness
+from chaos.everything.share_checker import Delivery, Places, Polls, check_deliveries, check_fairness
 from chaos.everything.workloads.producers import flush, send
 
 NAME, DEAD_LETTERS = "jobs", "dlq.jobs"
+# The consumer rejects every job with this key.
+POISON = b"poison"
 RECORDS_PER_POLL = 10
 BACKLOG_PER_PARTITION = 400
 
@@ -56,10 +58,10 @@ class ShareGroup(Workload):
         self.run.spawn(self.name, self.produce, self.run.stopping)
         self.run.spawn(self.name, self.consume, self.leaving)
 
-    def add_job(self, partition: int, size: int = 200) -> None:
+    def add_job(self, partition: int, size: int = 200, key: bytes = b"") -> None:
         # Two threads add jobs, which must be sent in the order of their ids.
         with self.producing:
-            key = b"key-%d" % self.rng.randrange(200)
+            key = key or b"key-%d" % self.rng.randrange(200)
             send(self.producer, self.run.ledger.add(self.topic, partition, key, size, self.name))
 
     def produce(self) -> None:
@@ -105,7 +107,8 @@ class ShareGroup(Workload):
     def process(self, consumer: Any, answers: list[str]) -> None:
         poll = []
         for number, message in enumerate(message for message in consumer.poll(0.5) if not message.error()):
-            poll.append(Delivery(message.partition(), message.offset(), message.key(), answers[number % len(answers)]))
+            answer = "reject" if message.key() == POISON else answers[number % len(answers)]
+            poll.append(Delivery(message.partition(), message.offset(), message.key(), answer))
             self.run.ledger.delivered_bytes += len(message)
             consumer.acknowledge(message, AcknowledgeType[poll[-1].answer.upper()])
         if poll:
@@ -139,9 +142,13 @@ class ShareGroup(Workload):
         for kind, text in check_deliveries(self.polls, "key-order" in run.features):
             run.violation(f"share.{kind}", text)
 
+    def dead_letters(self) -> Places:
+        """The jobs that have one."""
+        letters = [entry.headers for entry in self.run.client.read(DEAD_LETTERS, 0).entries]
+        return {(int(letter[b"__dlq.errors.partition"]), int(letter[b"__dlq.errors.offset"])) for letter in letters}
+
     def has_dead_letters(self) -> bool:
-        names = (b"__dlq.errors.partition", b"__dlq.errors.offset")
-        copied = {tuple(int(entry.headers[name]) for name in names) for entry in self.run.client.read(DEAD_LETTERS, 0).entries}
+        copied = self.dead_letters()
         deliveries = [each for poll in list(self.polls) for each in poll]
         rejected = {(each.partition, each.offset) for each in deliveries if each.is_confirmed and each.answer == "reject"}
         if missing := rejected - copied:

@@ -107,7 +107,7 @@ fn a_new_coordinator_notices_what_has_changed_at_the_source() {
     let restored = || {
         let (mut earlier, mut tracker) = (Tracker::default(), Tracker::default());
         copy(&mut earlier, &group(ReadOnly, Source, None, 100), 500, true);
-        tracker.restore(earlier.handled_offsets().map(|(key, at)| (*key, *at)).collect());
+        tracker.restore(earlier.handled_offsets());
         tracker
     };
     let returned = |source| group(ReadOnly, Returned, Some(150), source);
@@ -118,4 +118,45 @@ fn a_new_coordinator_notices_what_has_changed_at_the_source() {
     assert_eq!(step(0, 100), GroupStep::Keep, "a reset here");
     let behind = group(ReadOnly, Source, Some(80), 100);
     assert_eq!(copy(&mut restored(), &behind, 500, false), Some(100));
+}
+
+#[test]
+fn a_new_coordinator_notices_the_first_run_at_the_source() {
+    let (mut earlier, mut facts) = (Tracker::default(), group(ReadOnly, Here, Some(50), 0));
+    facts.source.offsets.clear();
+    earlier.observe(at(0), &facts);
+    let mut tracker = Tracker::default();
+    tracker.restore(earlier.handled_offsets());
+    assert_eq!(
+        tracker.observe(at(1), &group(ReadOnly, Here, Some(50), 80)),
+        GroupStep::HandBack
+    );
+}
+
+#[test]
+fn offsets_wait_only_for_the_records_from_before_them() {
+    let cases = [
+        // the source's end then and now, the copy's end → waits
+        (Some(100), Some(900), 99, true),
+        (Some(100), Some(900), 100, false),
+        (Some(100), None, 100, false),
+        (Some(100), Some(50), 50, false),
+        (None, None, 100, true),
+        (None, Some(100), 100, false),
+    ];
+    for case in cases {
+        let (then, now, end, waits) = case;
+        let [mut ends, current] = [then, now].map(|end| SourceEnds(BTreeMap::from([(9, end)])));
+        let progress = CopyProgress {
+            dependency: CopyDependency::Output,
+            has_failed: false,
+            end: Some(end),
+            backlog_end: None,
+        };
+        ends.retain_uncopied(&current, |_| Some(progress));
+        assert_eq!(!ends.0.is_empty(), waits, "{case:?}");
+    }
+    let is_valid = |here, start| group(Standby, Source, here, 90).here.has_valid_offset(&0, start);
+    assert!(is_valid(Some(5), None) && is_valid(Some(5), Some(5)));
+    assert!(!is_valid(None, None) && !is_valid(Some(5), Some(6)));
 }

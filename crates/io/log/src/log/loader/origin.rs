@@ -37,6 +37,22 @@ impl LogLoader<'_> {
         Ok(())
     }
 
+    /// Compares the segment that was active at the last flush with `flushed-ends`. Once it is sealed, compaction may rewrite it.
+    pub(super) fn check_active_segment(&self, state: &mut LogState) -> Result<(), LogError> {
+        let batch = self.files.dir.durable_offsets.first_batch_of(self.files.id);
+        let mut segments = state.segments.iter_mut().rev();
+        match segments.find_map(|segment| Some((batch?.crc_in(segment.base_offset)?, segment))) {
+            Some((crc, segment)) if !self.has_own_seal(segment) => self.check_first_batch(segment, Some(crc)),
+            _ => Ok(()),
+        }
+    }
+
+    fn has_own_seal(&self, segment: &Segment) -> bool {
+        let seal = self.files.read_seal(segment.base_offset);
+        let seal = seal.filter(|seal| seal.origin.is_none_or(|origin| origin.partition == self.files.id));
+        seal.and_then(|seal| seal.log_bytes) == Some(segment.size)
+    }
+
     /// Fails if the segment begins with an intact batch that lacks the `known` CRC.
     pub(super) fn check_first_batch(
         &self,

@@ -41,8 +41,6 @@ pub(super) struct KnownEnds {
     /// No batch below `trusted` has a later epoch.
     pub(super) trusted_epoch: Option<LeaderEpoch>,
     pub(super) fsynced: Offset,
-    /// Of the segment in which the scan begins.
-    pub(super) first_batch_crc: Option<u32>,
 }
 
 impl KnownEnds {
@@ -184,7 +182,7 @@ impl LogLoader<'_> {
             );
             return Err(self.files.corrupt(base, what));
         }
-        self.check_first_batch(segment, known.first_batch_crc.or(segment.first_batch_crc))?;
+        self.check_first_batch(segment, segment.first_batch_crc)?;
         let position = point.map_or(u64::MAX, |point| point.position);
         let end = OffsetEntry {
             offset: trusted,

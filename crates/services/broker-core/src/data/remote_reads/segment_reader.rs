@@ -239,10 +239,12 @@ async fn fetch_footer(
         });
     }
     let bytes = cache.read(object, range).await?;
-    SegmentFooter::decode(&bytes).map_err(|source| SegmentError::Footer {
-        object: object.name.clone(),
-        source,
-    })
+    segment
+        .decode_footer(&bytes)
+        .map_err(|source| SegmentError::Footer {
+            object: object.name.clone(),
+            source,
+        })
 }
 
 fn length(bytes: usize) -> u64 {

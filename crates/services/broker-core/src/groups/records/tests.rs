@@ -236,7 +236,11 @@ fn trashed_offsets_have_a_record_type_of_their_own() {
 
 #[test]
 fn source_offsets_have_a_record_type_of_their_own() {
-    for offset in [Some(7), None] {
+    for is_superseded in [Some(false), Some(true), None] {
+        let offset = is_superseded.map(|is_superseded| SourceOffsetValue {
+            offset: 7,
+            is_superseded,
+        });
         let key = super::offset_key(&text("g"), &text("t"), 4);
         let record = Record::SourceOffset { key, offset };
         let encoded = encode(&record).unwrap();

@@ -32,7 +32,7 @@ pub(super) async fn heartbeat(
         _ => None,
     };
     let answer = match joining {
-        Some(member) => groups.join(&group, &member, true, make_event, read).await,
+        Some(member) => groups.join(&group, &member, make_event, read).await,
         None => groups.request(&group, make_event, read).await,
     };
     Ok(Response::new(match answer {

@@ -1,7 +1,9 @@
 //! `strom.v1.ShareGroupCoordinator`: requests to share groups (KIP-932).
 
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
-use strom_groups::{Coordinator, Event, Reply as CoreReply, ShareGroupRequest};
+use strom_groups::{Coordinator, Event, Reply as CoreReply, ShareGroupRequest, ShareOffset, TopicPartition};
 use strom_proto::v1;
 use strom_proto::v1::share_group_coordinator_server::ShareGroupCoordinator;
 use strom_types::ErrorCode;
@@ -42,6 +44,38 @@ impl Groups {
             CoreReply::ShareErrors(errors) => errors,
             _ => Err(ErrorCode::UnknownServerError),
         }
+    }
+
+    async fn alter_offsets(
+        &self,
+        group: String,
+        offsets: Vec<ShareOffset>,
+    ) -> Result<Vec<ErrorCode>, ErrorCode> {
+        let key = |topic: &str, partition: i32| TopicPartition {
+            topic: topic.to_owned(),
+            partition,
+        };
+        let partitions = Vec::from_iter(offsets.iter().map(|one| key(&one.topic, one.partition)));
+        let cleared = BTreeSet::from_iter(
+            offsets
+                .iter()
+                .filter(|one| one.start_offset < 0)
+                .map(|one| key(&one.topic, one.partition)),
+        );
+        let deleted = |topic: &str, partition: i32| cleared.contains(&key(topic, partition));
+        self.admission.check_deletion(&group, &deleted).await?;
+        let commit = Box::pin(self.share_errors(group.clone(), ShareGroupRequest::AlterOffsets(offsets)));
+        self.admission
+            .commit_anonymously(&group, &partitions, commit)
+            .await
+    }
+
+    async fn delete_offsets(&self, group: String, topics: Vec<String>) -> Result<Vec<ErrorCode>, ErrorCode> {
+        let named = BTreeSet::from_iter(topics.clone());
+        let deleted = |topic: &str, _: i32| named.contains(topic);
+        self.admission.check_deletion(&group, &deleted).await?;
+        self.share_errors(group, ShareGroupRequest::DeleteOffsets(topics))
+            .await
     }
 
     async fn describe_share_group(&self, group_id: String) -> v1::ShareGroupDescription {
@@ -157,8 +191,7 @@ impl ShareGroupCoordinator for Groups {
     ) -> Reply<v1::ShareOffsetsErrors> {
         let request = request.into_inner();
         let offsets = request.offsets.into_iter().map(convert::altered_offset);
-        let action = ShareGroupRequest::AlterOffsets(offsets.collect());
-        let (error, errors) = split(self.share_errors(request.group_id, action).await);
+        let (error, errors) = split(self.alter_offsets(request.group_id, offsets.collect()).await);
         Ok(Response::new(v1::ShareOffsetsErrors { error, errors }))
     }
 
@@ -167,8 +200,7 @@ impl ShareGroupCoordinator for Groups {
         request: Request<v1::DeleteShareOffsetsRequest>,
     ) -> Reply<v1::ShareOffsetsErrors> {
         let request = request.into_inner();
-        let action = ShareGroupRequest::DeleteOffsets(request.topics);
-        let (error, errors) = split(self.share_errors(request.group_id, action).await);
+        let (error, errors) = split(self.delete_offsets(request.group_id, request.topics).await);
         Ok(Response::new(v1::ShareOffsetsErrors { error, errors }))
     }
 }

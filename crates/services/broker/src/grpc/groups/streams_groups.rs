@@ -22,7 +22,7 @@ impl Groups {
         let joining = (heartbeat.member_epoch == JOINING).then(|| heartbeat.member_id.clone());
         let make_event = move |id| Event::StreamsGroupHeartbeat(id, heartbeat);
         let reply = match joining {
-            Some(member) => self.join(&group, &member, true, make_event, Some).await?,
+            Some(member) => self.join(&group, &member, make_event, Some).await?,
             None => self.request(&group, make_event, Some).await?,
         };
         match reply {

@@ -51,6 +51,8 @@ impl BrokerMirrors for FakeBroker {
         let mut reply = v1::CheckSourceReply::default();
         match request.into_inner().mirror.as_str() {
             "forgotten" if self.id.get() == 2 => reply.problem = "cannot read the file".into(),
+            "old" => reply.source_user = "strom".into(),
+            "users" => reply.source_user = format!("user-{}", self.id),
             "split" => reply.source_cluster_id = format!("cluster-{}", self.id),
             _ => {}
         }
@@ -166,6 +168,7 @@ async fn each_broker_must_reach_the_same_source() {
     let cluster = Cluster::with_topics().await.at_level(MIRROR_CHECKS_LEVEL).await;
     for (mirror, problem) in [
         ("old", None),
+        ("users", None),
         (
             "forgotten",
             Some("Broker 2 cannot use the source cluster: cannot read the file"),
@@ -179,6 +182,10 @@ async fn each_broker_must_reach_the_same_source() {
         };
         let checked = cluster.send(0, &request).await;
         assert_eq!(checked.error_code == 0, problem.is_none(), "{checked:?}");
+        assert_eq!(
+            checked.source_user.as_deref(),
+            (mirror == "old").then_some("strom")
+        );
         let message = checked.error_message.as_deref().unwrap_or_default();
         assert!(message.contains(problem.unwrap_or_default()), "{message}");
     }

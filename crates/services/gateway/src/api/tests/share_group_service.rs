@@ -100,6 +100,7 @@ impl ShareGroupCoordinator for FakeBroker {
             start_offset,
             leader_epoch: 3,
             finished_count: 2,
+            archiving_count: 0,
         };
         let describe = |group_id: String| v1::ShareGroupOffsets {
             error: match group_id.starts_with("unknown") {

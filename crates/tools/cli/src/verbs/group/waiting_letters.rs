@@ -2,23 +2,47 @@
 
 use std::collections::BTreeSet;
 
+use strom_types::{DEAD_LETTERS_WAITING, ErrorCode};
+
 use crate::kafka::admin::share_groups::share_progress;
-use crate::kafka::{Client, TopicPartition};
+use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::Output;
 
-/// Errors are ignored: groups of other types have no such records, and the change itself reports any other cause.
+/// Call it before the question that confirms the change.
 pub(super) async fn warn_of_waiting_letters(
     client: &Client,
     group: &str,
     is_changed: impl Fn(&TopicPartition) -> bool,
     output: &mut Output,
 ) {
-    let progress = Box::pin(share_progress(client, group)).await.unwrap_or_default();
-    let changed = progress.into_iter().filter(|(key, _)| is_changed(key));
-    let failures = BTreeSet::from_iter(changed.filter_map(|(_, progress)| progress.dead_letter_failure));
-    for failure in failures {
+    let mut progress = match Box::pin(share_progress(client, group)).await {
+        Ok(progress) => progress,
+        // It is not a share group.
+        Err(
+            KafkaError::Unsupported { .. }
+            | KafkaError::Server {
+                code: ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion,
+                ..
+            },
+        ) => return,
+        Err(error) => {
+            return output.note(&format!(
+                "cannot check whether this change drops records that wait for their dead letters: {error}"
+            ));
+        }
+    };
+    progress.retain(|key, progress| is_changed(key) && progress.has_waiting_letters);
+    for failure in BTreeSet::from_iter(
+        progress
+            .into_values()
+            .map(|progress| progress.dead_letter_failure),
+    ) {
+        let (reason, remedy) = match &failure {
+            Some(failure) => (failure.as_str(), "repair the topic"),
+            None => (DEAD_LETTERS_WAITING, "run a consumer of the group"),
+        };
         output.note(&format!(
-            "{failure}. This change drops them from group {group} without a dead letter. To keep them, repair the topic first."
+            "{reason}. This change drops them from group {group} without a dead letter. To keep them, {remedy} first."
         ));
     }
 }

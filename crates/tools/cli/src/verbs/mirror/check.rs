@@ -20,7 +20,7 @@ use strom_types::quantity;
 use self::obstacles::{CheckScope, Obstacle, ObstacleKind, Obstacles};
 use self::records::{CheckedTopic, compare_topics};
 use super::names::{NameFilter, TopicFilter};
-use super::source::{SourceArgs, SourceCluster, foreign_internal_topics, is_internal, is_same_cluster};
+use super::source::{SourceArgs, SourceCluster, check_identity, foreign_internal_topics, is_internal};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
 use crate::kafka::{Client, KafkaError};
@@ -124,7 +124,10 @@ pub(super) async fn run(
     connect: &ConnectionArgs,
     output: &mut Output,
 ) -> Result<(), Error> {
-    let (here, source) = (connect.client(), args.source.cluster(&args.mirror, connect)?);
+    let (here, source) = (
+        connect.client(),
+        args.source.unverified_cluster(&args.mirror, connect)?,
+    );
     let filter = args.topics.filter()?;
     let old_registry = SchemaRegistry::of(args.source_registry.as_deref(), &source.properties);
     let old_registry = old_registry.map_err(Error::Usage)?;
@@ -187,10 +190,7 @@ async fn examine(
     here: &Client,
     obstacles: &mut Obstacles,
 ) -> Result<CheckLimits, KafkaError> {
-    if is_same_cluster(&source.client, here).await? {
-        let name = "the source, because its address leads to this same cluster";
-        obstacles.add(ObstacleKind::NotChecked, name.to_owned());
-    }
+    obstacles.checked("the source", check_identity(mirror, &source.client, here).await);
     for (kind, what) in [
         (ResourceType::Topic, "topics"),
         (ResourceType::Group, "groups"),
@@ -214,8 +214,9 @@ async fn examine(
         views: &views,
         is_complete: views.len() == count,
     };
-    topics::check_states(&scope, obstacles);
-    let outcome = topics::check_ends(&scope, obstacles).await;
+    let appended = Box::pin(topics::appended_ends(&scope, obstacles)).await;
+    topics::check_states(&scope, &appended, obstacles);
+    let outcome = topics::check_ends(&scope, &appended, obstacles).await;
     obstacles.checked("end offsets", outcome);
     let outcome = producers::check(&scope, obstacles).await;
     obstacles.checked("producers", outcome);

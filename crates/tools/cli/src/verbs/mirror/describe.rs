@@ -207,7 +207,7 @@ impl Mirror {
             .filter(|topic| topic.late_records > 0)
             .map(|topic| {
                 format!(
-                    "{}: {} written to the source after the promotion, and not here",
+                    "{}: {} written to the source after the promotion; see strom mirror append-late",
                     topic.topic,
                     quantity(topic.late_records, "record")
                 )

@@ -10,7 +10,7 @@ use strom_types::ProducerId;
 
 use super::source::SourceCluster;
 use crate::exit::Error;
-use crate::kafka::KafkaError;
+use crate::kafka::{Client, KafkaError};
 
 /// A promotion does not wait longer for the list of producers.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,11 +55,16 @@ pub(super) fn is_direct(producer: ProducerId, is_forwarded: bool) -> bool {
 /// A warning about the producers that the source still knows. One that writes rarely may still be running.
 pub(super) async fn known_producers(
     source: &SourceCluster,
+    here: &Client,
+    mirror: &str,
     topics: &[MirrorTopic],
     is_forwarded: bool,
 ) -> Option<String> {
     let names: Vec<String> = topics.iter().map(|topic| topic.topic.to_string()).collect();
-    let listing = Box::pin(list_producers(source, &names, is_forwarded));
+    let listing = Box::pin(async {
+        source.verify(mirror, here).await?;
+        Ok::<_, Error>(list_producers(source, &names, is_forwarded).await?)
+    });
     let failure = match tokio::time::timeout(LISTING_TIMEOUT, listing).await {
         Ok(Ok(producers)) if producers.is_empty() => return None,
         Ok(Ok(producers)) => {

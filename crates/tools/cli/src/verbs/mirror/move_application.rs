@@ -10,7 +10,6 @@ mod tests;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use strom_config::SCHEMAS_TOPIC;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 use strom_types::quantity;
 
@@ -18,13 +17,13 @@ use self::plan::{ApplicationPlan, MoveOptions, NameSet};
 use self::report::MoveReport;
 use self::step::{MoveStatus, MoveStep, next_step};
 use super::names::NameFilter;
-use super::registry::registry_topic;
+use super::registry::{is_registry_topic, registry_topic};
 use super::source::{SourceArgs, SourceCluster, is_internal};
 use super::switch::{Switch, SwitchArgs, describe};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
+use crate::kafka::KafkaError;
 use crate::kafka::admin::mirrors::MirrorAction;
-use crate::kafka::{KafkaError, Properties};
 use crate::output::Output;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -81,14 +80,10 @@ struct ApplicationMove<'a> {
 }
 
 pub(super) async fn run(args: &MoveArgs, connect: &ConnectionArgs, output: &mut Output) -> Result<(), Error> {
-    let here = SourceCluster {
-        client: connect.client(),
-        user: None,
-        properties: Properties::default(),
-    };
+    let here = SourceCluster::here(connect);
     let mut application = ApplicationMove {
         args,
-        source: args.source.cluster(&args.mirror, connect)?,
+        source: args.source.cluster(&args.mirror, connect).await?,
         registry_topic: registry_topic(&here.client).await?,
         here,
         begun: Instant::now(),
@@ -135,7 +130,7 @@ impl ApplicationMove<'_> {
     }
 
     fn is_registry_topic(&self, topic: &str) -> bool {
-        topic == self.registry_topic || topic == SCHEMAS_TOPIC
+        is_registry_topic(topic, &self.registry_topic)
     }
 
     async fn mirror(&self) -> Result<DescribedMirror, KafkaError> {

@@ -109,7 +109,7 @@ impl RegistryCopy<'_> {
         let switch = Switch::of(MirrorAction::Promote, &switch_args, self.here).await?;
         let mut switch = switch.without_complete_topics();
         if !args.force {
-            let source = args.source.cluster(&args.mirror, connect)?;
+            let source = args.source.cluster(&args.mirror, connect).await?;
             check_stopped(&source, name).await?;
             Box::pin(self.check_copy(&source.client)).await?;
             self.check_schemas(&source.client, output).await?;

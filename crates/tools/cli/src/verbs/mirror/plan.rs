@@ -91,14 +91,17 @@ impl View for MirrorPlan {
 }
 
 pub(super) async fn run(args: &PlanArgs, connect: &ConnectionArgs, output: &mut Output) -> Result<(), Error> {
-    let (here, source) = (connect.client(), args.source.cluster(&args.mirror, connect)?);
+    let (here, source) = (
+        connect.client(),
+        args.source.unverified_cluster(&args.mirror, connect)?,
+    );
     let (topic_filter, group_filter) = (args.copied.topic_filter()?, args.copied.group_filter()?);
     let mut advice = Advice::default();
     let mut views = source.client.all_topics().await?;
     let unmatched = topic_filter.unmatched(views.iter().map(|topic| topic.name.as_str()));
     advice.task("these patterns match no topic of the source", &unmatched);
     if source.hides(ResourceType::Topic).await? {
-        let text = "let the mirror's user describe all topics of the source; otherwise some may be missing in this plan";
+        let text = "let the mirror's user describe all topics and ACLs of the source; otherwise this plan may lack topics";
         advice.tasks.push(text.to_owned());
     }
     schemas::advise(&source.client, &here, &args.mirror, &views, &mut advice).await;
@@ -119,7 +122,12 @@ pub(super) async fn run(args: &PlanArgs, connect: &ConnectionArgs, output: &mut 
         Ok(configs) => limits::advise(&configs, layers, &mut advice),
         Err(error) => advice.unread("the source's limits for groups and transactions", &error),
     }
-    protocol::advise(&source.client, &here, &views, &mut advice).await?;
+    if let Err(error) = Box::pin(source.verify(&args.mirror, &here)).await {
+        advice
+            .tasks
+            .push(format!("check bootstrap.servers of the source: {error}"));
+    }
+    protocol::advise(&source.client, &views, &mut advice).await?;
     let topics = topics::plan(&source.client, &here, &args.mirror, &views, layers, &mut advice).await?;
     let bytes = topics.iter().map(|topic| topic.bytes).sum();
     if free_bytes.is_some_and(|free| bytes > free) {

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use super::direct_writes::known_producers;
-use super::registry::{check_stopped, registry_topic};
+use super::registry::{check_stopped, is_registry_topic, registry_topic};
 use super::source::SourceArgs;
 use super::switch::{Switch, SwitchArgs};
 use crate::args::ConnectionArgs;
@@ -45,15 +45,24 @@ pub(super) async fn run(
         return Ok(());
     }
     let switch = switch.without_complete_topics();
-    let mut switch = switch.without_registry(output).await?;
+    let registry = registry_topic(&client).await?;
+    let mut switch = switch.without_registry(&registry, output);
     if !args.force && !switch.topics().is_empty() {
-        let warning = match args.source.cluster(mirror, connect) {
+        let mut registries = Vec::from_iter(switch.topics().iter().map(|one| one.topic.as_str()));
+        registries.retain(|topic| is_registry_topic(topic, &registry));
+        let warning = match args.source.unverified_cluster(mirror, connect) {
             Ok(source) => {
-                let registry = registry_topic(&client).await?;
-                if switch.topics().iter().any(|one| *one.topic == *registry) {
-                    Box::pin(check_stopped(&source, &registry)).await?;
+                for topic in registries {
+                    Box::pin(source.verify(mirror, &client)).await?;
+                    Box::pin(check_stopped(&source, topic)).await?;
                 }
-                known_producers(&source, switch.topics(), switch.forwards_writes).await
+                known_producers(&source, &client, mirror, switch.topics(), switch.forwards_writes).await
+            }
+            Err(error) if !registries.is_empty() => {
+                return Err(Error::failed(
+                    format!("it is not known whether the old registry has stopped: {error}"),
+                    "name the source cluster with --source-config",
+                ));
             }
             Err(error) => Some(format!(
                 "cannot list the producers of the source cluster: {error}"

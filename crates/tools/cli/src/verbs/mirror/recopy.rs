@@ -23,8 +23,8 @@ use crate::output::Output;
 
 /// Delete failed topics here, and copy them again from the start
 ///
-/// The command first checks that the source cluster has each record of these topics. Groups that run here lose their
-/// offsets in them.
+/// The command first checks that the source cluster has each record of these topics, except those that its log
+/// compaction has removed. It refuses if a group that runs here has offsets in them.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RecopyArgs {
     /// Name of the mirror
@@ -34,7 +34,10 @@ pub(crate) struct RecopyArgs {
     topics: TopicChoice,
     #[command(flatten)]
     source: SourceArgs,
-    /// Delete the topics even if only this cluster may have some of their records
+    /// Let groups that run here lose their offsets in the topics. They continue according to auto.offset.reset
+    #[arg(long)]
+    drop_offsets: bool,
+    /// Delete the topics even if only this cluster may have some of their records. Implies --drop-offsets
     #[arg(long)]
     force: bool,
     /// Check the topics and show the groups, without deleting anything
@@ -62,7 +65,7 @@ pub(super) async fn run(
                 "raise the level with strom features upgrade, or stop the topics' clients and add --force",
             ));
         }
-        let source = args.source.cluster(mirror, connect)?;
+        let source = args.source.cluster(mirror, connect).await?;
         for topic in &described.mirror_topics {
             let checked = check_source_has_records(topic, &source.client, &client).await;
             checked.map_err(|reason| {
@@ -80,7 +83,7 @@ pub(super) async fn run(
         }
     }
     let listed = names.join(", ");
-    let plan = match affected_groups(&described, &client).await?.as_slice() {
+    let plan = match check_groups(args, &described, &client).await?.as_slice() {
         [] => format!("to delete here and copy again: {listed}"),
         groups => format!(
             "to delete here and copy again: {listed}\nthese groups lose their offsets in them: {}",
@@ -100,6 +103,7 @@ pub(super) async fn run(
             "run the command again",
         ));
     }
+    check_groups(args, &now, &client).await?;
     for name in &names {
         delete_topic(&client, name).await?;
     }
@@ -147,6 +151,25 @@ fn states_of(mirror: &DescribedMirror) -> impl Iterator<Item = (&str, i8)> {
             .iter()
             .map(|one| (topic.topic.as_str(), one.state))
     })
+}
+
+/// Returns the groups that lose their offsets, if the operator has allowed that.
+async fn check_groups(
+    args: &RecopyArgs,
+    mirror: &DescribedMirror,
+    client: &Client,
+) -> Result<Vec<String>, Error> {
+    let groups = affected_groups(mirror, client).await?;
+    match groups.is_empty() || args.drop_offsets || args.force {
+        true => Ok(groups),
+        false => Err(Error::failed(
+            format!(
+                "these groups would lose their offsets, and repeat or skip records: {}",
+                groups.join(", ")
+            ),
+            "stop them, write down their offsets, and add --drop-offsets. Reset the offsets when the copy has caught up",
+        )),
+    }
 }
 
 /// The groups with offsets in the mirror's topics. Those that still run in the source get their offsets from there again.

@@ -22,6 +22,11 @@ pub(super) async fn registry_topic(here: &Client) -> Result<String, KafkaError> 
     Ok(health.map_or_else(|| SCHEMAS_TOPIC.to_owned(), |health| health.topic.to_string()))
 }
 
+/// Whether a registry of either cluster may use the topic. `own` is the [`registry_topic`].
+pub(super) fn is_registry_topic(topic: &str, own: &str) -> bool {
+    topic == own || topic == SCHEMAS_TOPIC
+}
+
 /// Whether the topic belongs to the registry of this Strom cluster.
 pub(super) async fn is_marked(client: &Client, topic: &str) -> Result<bool, KafkaError> {
     let mut configs = client
@@ -60,8 +65,8 @@ pub(super) async fn check_stopped(source: &SourceCluster, name: &str) -> Result<
     }
     match source.hides(ResourceType::Group).await? {
         true => Err(Error::failed(
-            "it is not known whether the old registry has stopped, because the user cannot see all groups",
-            "let the user describe all groups of the source cluster",
+            "it is not known whether the old registry has stopped, because the user may not see all groups",
+            "let the user describe all groups and ACLs of the source cluster",
         )),
         false => Ok(()),
     }

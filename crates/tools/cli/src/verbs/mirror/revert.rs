@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use super::registry::registry_topic;
 use super::switch::{Switch, SwitchArgs};
 use crate::exit::Error;
 use crate::kafka::Client;
@@ -28,6 +29,9 @@ pub(super) async fn run(args: &RevertArgs, client: &Client, output: &mut Output)
         output.note("these topics stay promoted, except for partitions that were already reverted");
         return Ok(());
     }
-    let switch = switch.without_complete_topics().without_registry(output).await?;
+    let registry = registry_topic(client).await?;
+    let switch = switch
+        .without_complete_topics()
+        .without_registry(&registry, output);
     switch.confirm_and_run(output).await
 }

@@ -5,14 +5,16 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use futures::future::join_all;
+use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 use strom_kafka_codec::messages::describe_producers_response::ProducerState;
 use strom_kafka_codec::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use strom_security::Principal;
-use strom_security::acl::{AclBinding, AclFilter, Operation, Permission, ResourceType, WILDCARD};
+use strom_security::acl::{AclBinding, AclFilter, PatternType, ResourceType, WILDCARD};
 use strom_types::ErrorCode;
 
 use crate::args::{CLIENT_ID, ConnectionArgs};
 use crate::exit::Error;
+use crate::kafka::admin::mirrors::{MIRROR_CHECKS_LEVEL, MIRRORS_LEVEL};
 use crate::kafka::admin::transactions::ListedTransaction;
 use crate::kafka::{Client, Deadline, KafkaError, Options, Properties, Target, TopicPartition, TopicView};
 use crate::profiles::Profiles;
@@ -26,6 +28,8 @@ pub(super) const CONCURRENT_MAX: usize = 8;
 const COORDINATOR_TOPICS: [&str; 3] = ["__consumer_offsets", "__share_group_state", "__transaction_state"];
 /// A name that only an ACL for all resources of a type matches.
 const PROBE: &str = "-strom-mirror-probe";
+/// Number of topics or transactional ids in one probe.
+const PROBED_MAX: usize = 500;
 const REFUSALS: [ErrorCode; 3] = [
     ErrorCode::TopicAuthorizationFailed,
     ErrorCode::GroupAuthorizationFailed,
@@ -56,7 +60,23 @@ pub(super) struct SourceArgs {
 }
 
 impl SourceArgs {
-    pub(super) fn cluster(&self, mirror: &str, connect: &ConnectionArgs) -> Result<SourceCluster, Error> {
+    /// Fails if the address leads to another cluster than the mirror's source.
+    pub(super) async fn cluster(
+        &self,
+        mirror: &str,
+        connect: &ConnectionArgs,
+    ) -> Result<SourceCluster, Error> {
+        let source = self.unverified_cluster(mirror, connect)?;
+        Box::pin(source.verify(mirror, &connect.client())).await?;
+        Ok(source)
+    }
+
+    /// Does not connect. Call [`check_identity`] before you rely on an answer of this cluster.
+    pub(super) fn unverified_cluster(
+        &self,
+        mirror: &str,
+        connect: &ConnectionArgs,
+    ) -> Result<SourceCluster, Error> {
         let file = match &self.source_config {
             Some(file) => file.clone(),
             None => match profile(mirror, connect)? {
@@ -79,6 +99,15 @@ impl SourceArgs {
 }
 
 impl SourceCluster {
+    /// This cluster, for the questions that are otherwise asked of the source.
+    pub(super) fn here(connect: &ConnectionArgs) -> Self {
+        SourceCluster {
+            client: connect.client(),
+            user: None,
+            properties: Properties::default(),
+        }
+    }
+
     fn new(options: Options, properties: Properties) -> Self {
         SourceCluster {
             user: options.security.credentials().map(|(user, _)| user.to_owned()),
@@ -87,53 +116,93 @@ impl SourceCluster {
         }
     }
 
-    /// Whether the ACL is for this user. Only the source needs the permissions of a mirror's user.
-    pub(super) fn is_own(&self, acl: &AclBinding) -> bool {
-        self.user.as_deref().map(Principal::user).as_ref() == Some(&acl.principal)
+    /// [`check_identity`] for a mirror that need not exist yet.
+    pub(super) async fn verify(&self, mirror: &str, here: &Client) -> Result<(), Error> {
+        let mirror = find_mirror(mirror, here).await?.unwrap_or_default();
+        check_identity(&mirror, &self.client, here).await
+    }
+
+    /// The brokers' user, or else that of this machine. Use it only for reports.
+    pub(super) async fn mirror_user(&self, here: &Client, mirror: &str) -> Option<String> {
+        if matches!(here.has_finalized_level(MIRROR_CHECKS_LEVEL).await, Ok(true))
+            && let Ok(Some(user)) = here.check_mirror_source(mirror).await
+        {
+            return Some(user);
+        }
+        self.user.clone()
     }
 
     /// Whether a list of topics, groups or transactional ids may be incomplete. Kafka silently leaves out those that
-    /// the user may not describe.
+    /// the user may not describe. With `allow.everyone.if.no.acl.found`, an ACL for another user can hide a name.
     pub(super) async fn hides(&self, kind: ResourceType) -> Result<bool, KafkaError> {
-        match self.probe(kind).await {
-            Err(KafkaError::Server { code, .. }) if REFUSALS.contains(&code) => return Ok(true),
-            // The server has checked the permission before it looked for the name.
-            Ok(()) | Err(KafkaError::Server { .. } | KafkaError::Unsupported { .. }) => {}
-            Err(error) => return Err(error),
-        }
         let acls = match acls(&self.client).await {
-            // Callers that compare ACLs report this.
             Err(error) if error.is_denied() || matches!(error, KafkaError::Unsupported { .. }) => {
-                return Ok(false);
+                return Ok(true);
             }
             acls => acls?,
         };
-        let everyone = Principal::user(WILDCARD);
-        Ok(acls.iter().any(|acl| {
-            (acl.resource_type, acl.permission) == (kind, Permission::Deny)
-                && matches!(acl.operation, Operation::Describe | Operation::All)
-                && (acl.principal == everyone || self.is_own(acl))
-        }))
+        let mut names = BTreeSet::from([PROBE.to_owned()]);
+        names.extend(
+            acls.iter()
+                .filter(|acl| acl.resource_type == kind)
+                .map(sample_name),
+        );
+        let names = Vec::from_iter(names);
+        let size = if kind == ResourceType::Group {
+            CONCURRENT_MAX
+        } else {
+            PROBED_MAX
+        };
+        for names in names.chunks(size) {
+            let outcomes = self.probe(kind, names).await;
+            for outcome in outcomes.unwrap_or_else(|error| vec![Err(error)]) {
+                match outcome {
+                    Err(KafkaError::Server { code, .. }) if REFUSALS.contains(&code) => return Ok(true),
+                    // The server has checked the permission before it looked for the name.
+                    Ok(()) | Err(KafkaError::Server { .. } | KafkaError::Unsupported { .. }) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(false)
     }
 
-    /// Describes a resource that does not exist, without creating it.
-    async fn probe(&self, kind: ResourceType) -> Result<(), KafkaError> {
-        let code = match kind {
-            ResourceType::Group => return self.client.coordinator(PROBE).await.map(drop),
+    /// Describes resources, without creating them.
+    async fn probe(
+        &self,
+        kind: ResourceType,
+        names: &[String],
+    ) -> Result<Vec<Result<(), KafkaError>>, KafkaError> {
+        let outcome = |code: i16| KafkaError::check(PROBE, code, None);
+        Ok(match kind {
+            ResourceType::Group => {
+                let requests = Vec::from_iter(names.iter().map(|name| self.client.coordinator(name)));
+                join_all(requests)
+                    .await
+                    .into_iter()
+                    .map(|found| found.map(drop))
+                    .collect()
+            }
             ResourceType::TransactionalId => {
                 let build = |_: i16, _: Deadline| DescribeTransactionsRequest {
-                    transactional_ids: vec![PROBE.into()],
+                    transactional_ids: names.iter().cloned().map(Into::into).collect(),
                 };
                 let response = self.client.request(Target::Any, PROBE, build, |_| None).await?;
-                response.transaction_states.first().map(|state| state.error_code)
+                let states = response.transaction_states.iter();
+                states.map(|state| outcome(state.error_code)).collect()
             }
             _ => {
-                let (names, deadline) = ([PROBE.to_owned()], self.client.deadline());
-                let response = self.client.metadata_once(Some(&names), deadline).await?;
-                response.topics.first().map(|topic| topic.error_code)
+                let response = self
+                    .client
+                    .metadata_once(Some(names), self.client.deadline())
+                    .await?;
+                response
+                    .topics
+                    .iter()
+                    .map(|topic| outcome(topic.error_code))
+                    .collect()
             }
-        };
-        KafkaError::check(PROBE, code.unwrap_or_default(), None)
+        })
     }
 
     /// The transactional ids that the user may describe.
@@ -179,6 +248,20 @@ impl SourceCluster {
     }
 }
 
+/// A name to which the ACL applies, and no more specific one does.
+pub(super) fn sample_name(acl: &AclBinding) -> String {
+    match (acl.pattern_type, acl.resource_name.as_str()) {
+        (PatternType::Literal, WILDCARD) => PROBE.to_owned(),
+        (PatternType::Literal, name) => name.to_owned(),
+        (PatternType::Prefixed, prefix) => format!("{prefix}{PROBE}"),
+    }
+}
+
+/// Whether the ACL is for this user. Only the source needs the permissions of a mirror's user.
+pub(super) fn is_for(acl: &AclBinding, user: Option<&str>) -> bool {
+    user.map(Principal::user).as_ref() == Some(&acl.principal)
+}
+
 /// Whether a mirror leaves the topic out, whatever it selects.
 pub(super) fn is_internal(topic: &TopicView) -> bool {
     topic.internal || topic.name.starts_with("__")
@@ -201,14 +284,47 @@ pub(super) async fn cluster_id(client: &Client) -> Result<Option<String>, KafkaE
     Ok(metadata.cluster_id.map(String::from).filter(|id| !id.is_empty()))
 }
 
+pub(super) async fn find_mirror(name: &str, here: &Client) -> Result<Option<DescribedMirror>, KafkaError> {
+    if !here.has_finalized_level(MIRRORS_LEVEL).await? {
+        return Ok(None);
+    }
+    match here.describe_mirrors(Some(&[name.to_owned()])).await {
+        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Ok(None),
+        mirrors => Ok(mirrors?.pop()),
+    }
+}
+
+/// Fails if `source` is this cluster, or has another id than the cluster that the brokers have reached.
+pub(super) async fn check_identity(
+    mirror: &DescribedMirror,
+    source: &Client,
+    here: &Client,
+) -> Result<(), Error> {
+    let reached = if is_same_cluster(source, here).await? {
+        "this same cluster".to_owned()
+    } else if let Some(expected) = mirror.source_cluster_id.as_deref()
+        && cluster_id(source).await?.as_deref() != Some(expected)
+    {
+        format!("another cluster than {expected}, which the mirror copies")
+    } else {
+        return Ok(());
+    };
+    Err(Error::failed(
+        format!("the address of the source leads to {reached}"),
+        "name the brokers' file with --source-config",
+    ))
+}
+
 /// Two clusters can be given the same id, but their topics have different ids.
-pub(super) async fn is_same_cluster(source: &Client, here: &Client) -> Result<bool, KafkaError> {
+async fn is_same_cluster(source: &Client, here: &Client) -> Result<bool, KafkaError> {
     let id = cluster_id(source).await?;
     if id.is_none() || id != cluster_id(here).await? {
         return Ok(false);
     }
     let ids = |topics: Vec<TopicView>| BTreeSet::from_iter(topics.into_iter().map(|topic| topic.id));
-    Ok(ids(source.all_topics().await?) == ids(here.all_topics().await?))
+    let (of_source, of_here) = (ids(source.all_topics().await?), ids(here.all_topics().await?));
+    // Two lists of one cluster can differ, because of ACLs or a new topic.
+    Ok(of_source == of_here || !of_source.is_disjoint(&of_here))
 }
 
 /// The ACLs of either cluster. Empty if it has no authorizer.

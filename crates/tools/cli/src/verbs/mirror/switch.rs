@@ -4,15 +4,14 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use strom_config::SCHEMAS_TOPIC;
 use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorPartition, MirrorTopic};
-use strom_operations::mirror_status::{TopicStatus, lag_of, not_observed, state_of};
+use strom_operations::mirror_status::{TopicStatus, has_switched, lag_of, not_observed, state_of};
 use strom_operations::partition_names::named;
 use strom_types::quantity;
 
 use super::direct_writes::{check_none_seen, check_quiet};
 use super::names::TopicChoice;
-use super::registry::registry_topic;
+use super::registry::is_registry_topic;
 use super::topic_table::topic_table;
 use crate::args::TimeSpan;
 use crate::exit::Error;
@@ -22,7 +21,7 @@ use crate::output::{Block, Output, View};
 use crate::progress::Progress;
 use crate::verbs::features::{self, STROM_VERSION};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Limit of partitions whose reasons are shown.
 const REASONS_MAX: usize = 10;
 
@@ -139,11 +138,7 @@ impl<'a> Switch<'a> {
     }
 
     fn is_complete(&self, partition: &MirrorPartition) -> bool {
-        match state_of(partition) {
-            CopyState::Copying | CopyState::Failed => self.action == MirrorAction::Revert,
-            CopyState::Promoted | CopyState::Diverged => self.action != MirrorAction::Revert,
-            CopyState::Promoting | CopyState::FailingOver | CopyState::Reverting => false,
-        }
+        has_switched(partition, self.action == MirrorAction::Revert)
     }
 
     pub(super) fn without_complete_topics(mut self) -> Self {
@@ -153,9 +148,8 @@ impl<'a> Switch<'a> {
     }
 
     /// Leaves out the topic of a schema registry, unless it is chosen by its name. It must switch together with the
-    /// registry, which writes too rarely for a leader to notice it.
-    pub(super) async fn without_registry(mut self, output: &mut Output) -> Result<Self, KafkaError> {
-        let own = registry_topic(self.client).await?;
+    /// registry, which writes too rarely for a leader to notice it. `own` is the topic of this cluster's registry.
+    pub(super) fn without_registry(mut self, own: &str, output: &mut Output) -> Self {
         let (choice, mirror) = (&self.args.topics, &self.args.mirror);
         let option = if self.action == MirrorAction::Revert {
             " --back"
@@ -164,7 +158,7 @@ impl<'a> Switch<'a> {
         };
         self.topics.retain(|topic| {
             let name = topic.topic.as_str();
-            let is_left_out = [own.as_str(), SCHEMAS_TOPIC].contains(&name) && !choice.names(name);
+            let is_left_out = is_registry_topic(name, own) && !choice.names(name);
             if is_left_out {
                 output.note(&format!(
                     "{name} is left out, because it belongs to a schema registry: strom mirror move-registry {mirror}{option}"
@@ -172,7 +166,7 @@ impl<'a> Switch<'a> {
             }
             !is_left_out
         });
-        Ok(self)
+        self
     }
 
     /// Makes a promotion depend on a minute without direct writes. Fails if there were some.

@@ -1,9 +1,11 @@
 //! `strom topic restore`: creates a topic with the records of a backup, or of the trash if no backup has them.
 
+mod registry;
+
 use clap::Args;
 use strom_types::ErrorCode;
 
-use crate::args::{KeyValue, NoConfirmation, TimeSpan};
+use crate::args::{KeyValue, TimeSpan};
 use crate::changes::restore::from_trash::restore_entry;
 use crate::changes::restore::{RestoreTarget, RestoredTopic};
 use crate::datetime::{Timestamp, rfc3339};
@@ -53,8 +55,12 @@ pub(crate) struct RestoreArgs {
     /// Check the restore point without creating the topic
     #[arg(long, visible_alias = "validate-only")]
     dry_run: bool,
-    #[command(flatten)]
-    _confirmation: NoConfirmation,
+    /// Delete the existing topic first; only for the topic of the schema registry
+    #[arg(long, requires = "time", conflicts_with = "to")]
+    replace: bool,
+    /// Do not ask for confirmation of --replace
+    #[arg(long, short)]
+    yes: bool,
 }
 
 pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
@@ -75,7 +81,10 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
     if args.allow_outdated {
         configs.push(("strom.restore.allow.outdated", "true"));
     }
-    let created = target.create(&configs, client).await;
+    let created = match args.replace {
+        true => Ok(Box::pin(registry::replace(&target, &configs, args.yes, client, output)).await?),
+        false => target.create(&configs, client).await,
+    };
     let mut hint = REFUSED.to_owned();
     if let (Err(error), None) = (&created, args.time)
         && let Some(listing) = trash_instead(error, &args.topic, client).await

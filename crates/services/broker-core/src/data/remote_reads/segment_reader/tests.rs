@@ -225,3 +225,15 @@ async fn a_copy_with_the_same_id_does_not_get_the_footer_of_its_original() {
     let copy = SegmentReader::open(&cache, &stored.footers, &empty, stored.segment);
     assert!(copy.await.is_err());
 }
+
+#[tokio::test]
+async fn another_object_of_the_same_size_is_not_read() {
+    let own = StoredSegment::new(&[batch(FIRST_OFFSET, 10, 1_000)])
+        .await
+        .segment;
+    let other = StoredSegment::new(&[batch(FIRST_OFFSET, 10, 1_001)]).await;
+    assert_eq!(own.object_len, other.segment.object_len);
+    let cache = other.cache.reader();
+    let opened = SegmentReader::open(&cache, &other.footers, &other.folder, own).await;
+    assert!(matches!(opened, Err(SegmentError::Footer { .. })));
+}

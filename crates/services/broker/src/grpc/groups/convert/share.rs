@@ -131,6 +131,7 @@ pub(in super::super) fn offset(offset: &core::SharePartitionOffset) -> v1::Share
         start_offset: offset.start_offset,
         leader_epoch: offset.leader_epoch.get(),
         finished_count: offset.finished_count,
+        archiving_count: offset.archiving_count,
     }
 }
 

@@ -1,12 +1,13 @@
 //! What a check examines, and the reasons that it finds for keeping the source cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use serde::Serialize;
 use strom_http_clients::registry::SchemaRegistry;
 use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
 
-use crate::kafka::{Client, KafkaError, TopicView};
+use crate::kafka::{Client, TopicView};
 use crate::verbs::mirror::source::SourceCluster;
 
 pub(super) struct CheckScope<'a> {
@@ -65,8 +66,12 @@ impl ObstacleKind {
         match self {
             Self::TopicsNotCopied => "topics that the mirror does not copy",
             Self::TopicsNotPromoted => "topics that are not promoted",
-            Self::TopicsDiverged => "diverged topics, which may have other records at the source",
-            Self::RecordsMissing => "promoted partitions with more records at the source",
+            Self::TopicsDiverged => {
+                "diverged topics, which may have other records at the source (`strom mirror append-late`)"
+            }
+            Self::RecordsMissing => {
+                "promoted partitions with more records at the source (`strom mirror append-late`)"
+            }
             Self::DirectWrites => "topics that were written directly at the source in the last minute",
             Self::ActiveProducers => "producers that wrote to the source in the last minute",
             Self::OpenTransactions => "open transactions at the source",
@@ -99,7 +104,7 @@ impl Obstacles {
     }
 
     /// An error is an obstacle, because the source may still be needed for `what`.
-    pub(super) fn checked<T>(&mut self, what: &str, outcome: Result<T, KafkaError>) -> Option<T> {
+    pub(super) fn checked<T>(&mut self, what: &str, outcome: Result<T, impl Display>) -> Option<T> {
         if let Err(error) = &outcome {
             self.add(ObstacleKind::NotChecked, format!("{what} ({error})"));
         }

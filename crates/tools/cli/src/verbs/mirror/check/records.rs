@@ -133,6 +133,9 @@ async fn both(views: &[TopicView], source_views: &[TopicView], here: &Client, so
 
 /// Records that were written to the source after a promotion are not here.
 fn copied_end(partition: &MirrorPartition) -> Offset {
+    if state_of(partition) == CopyState::Diverged {
+        return partition.promoted_offset;
+    }
     (partition.source_end_offset - partition.late_records).min(partition.end_offset)
 }
 

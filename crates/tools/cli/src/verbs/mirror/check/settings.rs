@@ -8,7 +8,7 @@ use crate::kafka::KafkaError;
 use crate::kafka::admin::acls::name_of;
 use crate::kafka::admin::configs::ConfigEntry;
 use crate::verbs::mirror::durability::lower_values;
-use crate::verbs::mirror::source::acls;
+use crate::verbs::mirror::source::{acls, is_for};
 
 pub(super) async fn check_configs(
     scope: &CheckScope<'_>,
@@ -83,11 +83,12 @@ pub(super) async fn check_durability(
 }
 
 pub(super) async fn check_acls(scope: &CheckScope<'_>, obstacles: &mut Obstacles) -> Result<(), KafkaError> {
+    let user = scope.source.mirror_user(scope.here, &scope.mirror.name).await;
     let of_source = acls(&scope.source.client).await?;
     let of_here = acls(scope.here).await?;
     for acl in of_source
         .difference(&of_here)
-        .filter(|acl| !scope.source.is_own(acl))
+        .filter(|acl| !is_for(acl, user.as_deref()))
     {
         obstacles.add(ObstacleKind::AclsMissing, name_of(acl));
     }

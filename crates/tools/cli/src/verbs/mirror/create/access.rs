@@ -1,19 +1,30 @@
 //! Copies the ACLs and quotas of the source cluster, except those of the mirror's user.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use clap::Args;
-use strom_security::Principal;
-use strom_security::acl::AclBinding;
+use strom_operations::partition_names::named;
+use strom_security::acl::{AclBinding, ResourceType};
 use strom_types::quantity;
-use thiserror::Error;
 
+use super::CreateArgs;
+use super::acl_plan::{AclScope, LocalResources};
 use crate::args::ConnectionArgs;
+use crate::exit::Error;
+use crate::kafka::admin::acls::name_of;
+use crate::kafka::admin::groups::list_groups;
+use crate::kafka::admin::mirrors::STANDBY_MIRRORS_LEVEL;
 use crate::kafka::admin::quotas::{QuotaEntity, USER};
-use crate::kafka::{Client, KafkaError};
+use crate::kafka::{Deadline, KafkaError};
 use crate::output::Output;
-use crate::verbs::mirror::source::{SourceArgs, acls};
+use crate::verbs::mirror::source::{
+    SourceArgs, SourceCluster, acls, check_identity, cluster_id, find_mirror, is_for,
+};
 
+/// How long a new mirror may take to store the id of its source.
+const FIRST_CONTACT_WAIT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Number of ACLs in one request.
 const ACLS_MAX: usize = 1_000;
 
@@ -26,94 +37,202 @@ pub(super) struct AccessArgs {
     #[arg(long)]
     no_quotas: bool,
     /// User as which the brokers log in to the source cluster. Its ACLs and quotas are not copied [default: the user in
-    /// the source's properties]
+    /// the brokers' files]
     #[arg(long, value_name = "NAME")]
-    mirror_user: Option<String>,
+    pub(super) mirror_user: Option<String>,
     #[command(flatten)]
-    source: SourceArgs,
+    pub(super) source: SourceArgs,
 }
 
-#[derive(Debug, Error)]
+#[derive(Debug, thiserror::Error)]
 enum CopyError {
     /// That user has wide rights, and must not get them here.
     #[error("the mirror's user is unknown; name it with --mirror-user")]
     UnknownUser,
+    #[error(transparent)]
+    Command(#[from] Error),
     #[error("in the source cluster: {0}")]
     Source(KafkaError),
     #[error("in this cluster: {0}")]
     Here(#[from] KafkaError),
 }
 
-struct AccessCopy<'a> {
-    source: &'a Client,
-    here: &'a Client,
+pub(super) struct AccessCopy<'a> {
+    args: &'a CreateArgs,
+    source: SourceCluster,
+    here: SourceCluster,
     mirror_user: Option<&'a str>,
-    dry_run: bool,
+    /// The mirror has existed before this command, so an ACL may be missing on purpose.
+    is_repeated: bool,
 }
 
-impl AccessArgs {
-    /// The mirror works without them, so a failure is only a warning. `strom mirror check` finds what is missing.
-    pub(super) async fn copy(
-        &self,
-        mirror: &str,
+impl<'a> AccessCopy<'a> {
+    /// Call this before the mirror is created. `None` if the operator has opted out.
+    pub(super) async fn prepare(
+        args: &'a CreateArgs,
+        mirror_user: Option<&'a str>,
         connect: &ConnectionArgs,
-        dry_run: bool,
-        output: &mut Output,
-    ) {
-        if self.no_acls && self.no_quotas {
-            return;
+    ) -> Result<Option<Self>, Error> {
+        if args.access.no_acls && args.access.no_quotas {
+            return Ok(None);
         }
-        let source = match self.source.cluster(mirror, connect) {
-            Ok(source) => source,
-            Err(error) => {
-                output.note(&format!("warning: ACLs and quotas are not copied: {error}"));
-                return output.note("to copy them, run this command again with --source-config");
+        let source = args.access.source.unverified_cluster(&args.mirror, connect)?;
+        let here = SourceCluster::here(connect);
+        let is_repeated = find_mirror(&args.mirror, &here.client).await?.is_some();
+        Ok(Some(AccessCopy {
+            args,
+            source,
+            here,
+            mirror_user,
+            is_repeated,
+        }))
+    }
+
+    pub(super) async fn run(&self, output: &mut Output) -> Result<(), Error> {
+        self.verify_source().await?;
+        // The new ACLs could take away this user's right to set quotas.
+        if !self.args.access.no_quotas {
+            self.report("quota", self.quotas().await, output);
+        }
+        if !self.args.access.no_acls {
+            let copied = Box::pin(self.acls(output)).await;
+            self.report("ACL", copied, output);
+        }
+        Ok(())
+    }
+
+    /// Waits until the mirror has the id of its source, if it can get one.
+    async fn verify_source(&self) -> Result<(), Error> {
+        let (source, here) = (&self.source.client, &self.here.client);
+        let needs_id = !self.args.dry_run
+            && cluster_id(source).await?.is_some()
+            && here.has_finalized_level(STANDBY_MIRRORS_LEVEL).await?;
+        let deadline = Deadline::after(FIRST_CONTACT_WAIT);
+        while !deadline.has_passed() {
+            let mirror = find_mirror(&self.args.mirror, here).await?.unwrap_or_default();
+            check_identity(&mirror, source, here).await?;
+            if !needs_id || mirror.source_cluster_id.is_some() {
+                return Ok(());
             }
-        };
-        let here = connect.client();
-        let copy = AccessCopy {
-            source: &source.client,
-            here: &here,
-            mirror_user: self.mirror_user.as_deref().or(source.user.as_deref()),
-            dry_run,
-        };
-        let verb = if dry_run { "would copy" } else { "copied" };
-        let mut report = |noun: &str, copied: Result<usize, CopyError>| match copied {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Err(Error::Failed {
+            message: "the brokers have not reached the source cluster yet, so its id is unknown".to_owned(),
+            hint: None,
+        })
+    }
+
+    fn report(&self, noun: &str, copied: Result<usize, CopyError>, output: &mut Output) {
+        let verb = if self.args.dry_run { "would copy" } else { "copied" };
+        match copied {
             Ok(0) => {}
             Ok(count) => output.note(&format!("{verb} {}", quantity(count, noun))),
             Err(error) => output.note(&format!("warning: {noun}s are not copied: {error}")),
-        };
-        // The new ACLs could take away this user's right to set quotas.
-        if !self.no_quotas {
-            report("quota", copy.quotas().await);
-        }
-        if !self.no_acls {
-            report("ACL", copy.acls().await);
         }
     }
-}
 
-impl AccessCopy<'_> {
     /// Returns the number of new ACLs.
-    async fn acls(&self) -> Result<usize, CopyError> {
-        let of_source = acls(self.source).await.map_err(CopyError::Source)?;
-        let of_here = acls(self.here).await?;
-        let mut missing: Vec<AclBinding> = of_source.difference(&of_here).cloned().collect();
+    async fn acls(&self, output: &mut Output) -> Result<usize, CopyError> {
+        let mut of_source = acls(&self.source.client).await.map_err(CopyError::Source)?;
+        let of_here = acls(&self.here.client).await?;
+        if of_source == of_here {
+            return Ok(0);
+        }
+        let scope = self.scope().await?;
+        let surplus = of_here.difference(&of_source).filter(|acl| scope.includes(acl));
+        let surplus = Vec::from_iter(surplus.map(name_of));
+        if self.is_repeated && !surplus.is_empty() {
+            output.note(&format!(
+                "warning: these ACLs stay in force here, although the source cluster does not have them: {}",
+                named(&surplus)
+            ));
+        }
+        of_source.retain(|acl| !is_for(acl, self.mirror_user));
+        let mut missing = scope.select(&of_source);
+        missing.retain(|acl| !of_here.contains(acl));
         if missing.is_empty() {
             return Ok(0);
         }
-        let user = Principal::user(self.mirror_user.ok_or(CopyError::UnknownUser)?);
-        missing.retain(|acl| acl.principal != user);
-        if !self.dry_run {
+        if self.mirror_user.is_none() {
+            return Err(CopyError::UnknownUser);
+        }
+        self.confirm(&missing, &scope, output).await?;
+        if !self.args.dry_run {
             for chunk in missing.chunks(ACLS_MAX) {
-                self.here
-                    .create_acls(chunk)
-                    .await?
-                    .into_iter()
-                    .try_for_each(|created| created)?;
+                let outcomes = self.here.client.create_acls(chunk).await?;
+                outcomes.into_iter().try_for_each(|created| created)?;
             }
         }
         Ok(missing.len())
+    }
+
+    /// The answer applies to all ACLs, because a part of them could allow more than the source does.
+    async fn confirm(
+        &self,
+        missing: &[AclBinding],
+        scope: &AclScope,
+        output: &mut Output,
+    ) -> Result<(), Error> {
+        let (doubt, names) = if self.is_repeated {
+            (
+                "may have been removed here on purpose",
+                Vec::from_iter(missing.iter().map(name_of)),
+            )
+        } else {
+            let local = self.local_resources(scope).await?;
+            let affecting = missing.iter().filter(|acl| local.may_be_affected_by(acl));
+            (
+                "may also affect resources outside the mirror",
+                affecting.map(name_of).collect(),
+            )
+        };
+        if names.is_empty() {
+            return Ok(());
+        }
+        output.note(&format!(
+            "these ACLs of the source cluster {doubt}:\n  {}",
+            names.join("\n  ")
+        ));
+        let unasked = "they need a confirmation; run this command again with --yes";
+        output.ask("Copy the ACLs?", self.args.yes || self.args.dry_run, unasked)
+    }
+
+    async fn scope(&self) -> Result<AclScope, CopyError> {
+        let listed = |kind| names(&self.source, kind);
+        Ok(AclScope {
+            topic_filter: self.args.copied.topic_filter()?,
+            group_filter: self.args.copied.group_filter()?,
+            topics: listed(ResourceType::Topic).await.map_err(CopyError::Source)?,
+            groups: listed(ResourceType::Group).await.map_err(CopyError::Source)?,
+        })
+    }
+
+    async fn local_resources(&self, scope: &AclScope) -> Result<LocalResources, KafkaError> {
+        let mut local = LocalResources::default();
+        for kind in [
+            ResourceType::Topic,
+            ResourceType::Group,
+            ResourceType::TransactionalId,
+        ] {
+            if matches!(self.here.hides(kind).await, Ok(false))
+                && let Ok(names) = names(&self.here, kind).await
+            {
+                local.0.insert(kind, names);
+            }
+        }
+        // The mirror has begun to create its topics and groups.
+        let mirror = find_mirror(&self.args.mirror, &self.here.client).await?;
+        for topic in mirror.unwrap_or_default().mirror_topics {
+            local.remove(ResourceType::Topic, &topic.topic);
+        }
+        for group in scope
+            .groups
+            .iter()
+            .filter(|group| scope.group_filter.selects(group))
+        {
+            local.remove(ResourceType::Group, group);
+        }
+        Ok(local)
     }
 
     /// Returns the number of new quotas. A quota that is set here keeps its value.
@@ -121,25 +240,45 @@ impl AccessCopy<'_> {
         let all = QuotaEntity::new();
         let mut missing = self
             .source
+            .client
             .describe_quotas(&all)
             .await
             .map_err(CopyError::Source)?;
-        let of_here = self.here.describe_quotas(&all).await?;
+        let of_here = self.here.client.describe_quotas(&all).await?;
         let of_here: BTreeSet<_> = of_here.iter().map(|(entity, key, _)| (entity, key)).collect();
         missing.retain(|(entity, key, _)| !of_here.contains(&(entity, key)));
         if missing.iter().any(|(entity, ..)| named_user(entity).is_some()) {
             let user = self.mirror_user.ok_or(CopyError::UnknownUser)?;
             missing.retain(|(entity, ..)| named_user(entity) != Some(user));
         }
-        if !self.dry_run {
+        if !self.args.dry_run {
             for (entity, key, limit) in &missing {
                 self.here
+                    .client
                     .alter_quotas(entity, &[(key.clone(), Some(*limit))], false)
                     .await?;
             }
         }
         Ok(missing.len())
     }
+}
+
+/// The topics, groups or transactional ids of a cluster.
+async fn names(cluster: &SourceCluster, kind: ResourceType) -> Result<BTreeSet<String>, KafkaError> {
+    Ok(match kind {
+        ResourceType::Topic => {
+            let topics = cluster.client.all_topics().await?;
+            topics.into_iter().map(|topic| topic.name).collect()
+        }
+        ResourceType::Group => {
+            let groups = list_groups(&cluster.client).await?;
+            groups.into_iter().map(|listed| listed.group).collect()
+        }
+        _ => {
+            let transactions = cluster.transactions().await?;
+            transactions.into_iter().map(|one| one.transactional_id).collect()
+        }
+    })
 }
 
 fn named_user(entity: &QuotaEntity) -> Option<&str> {

@@ -2,12 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_kafka_codec::messages::describe_mirrors_response::{DescribedMirror, MirrorTopic};
-use strom_operations::mirror_status::state_of;
+use strom_kafka_codec::messages::describe_mirrors_response::DescribedMirror;
+use strom_operations::mirror_status::has_switched;
 use strom_operations::partition_names::named;
 use strom_types::coordinator_partition;
-
-use crate::kafka::admin::mirrors::CopyState;
 
 pub(super) type NameSet = BTreeSet<String>;
 
@@ -264,19 +262,17 @@ impl ApplicationPlan {
         if self.request.is_back { "revert" } else { "promote" }
     }
 
-    fn has_switched(&self, topic: &MirrorTopic) -> bool {
-        topic.partitions.iter().all(|one| match state_of(one) {
-            CopyState::Copying | CopyState::Failed => self.request.is_back,
-            CopyState::Promoted | CopyState::Diverged => !self.request.is_back,
-            CopyState::Promoting | CopyState::FailingOver | CopyState::Reverting => false,
-        })
-    }
-
     /// The topics whose records are still written first in the cluster that the application leaves.
     fn pending_topics(&self, mirror: &DescribedMirror) -> NameSet {
         let mut pending = self.request.copied.clone();
-        for topic in mirror.mirror_topics.iter().filter(|one| self.has_switched(one)) {
-            pending.remove(topic.topic.as_str());
+        for topic in &mirror.mirror_topics {
+            if topic
+                .partitions
+                .iter()
+                .all(|one| has_switched(one, self.request.is_back))
+            {
+                pending.remove(topic.topic.as_str());
+            }
         }
         pending
     }

@@ -50,7 +50,8 @@ pub(super) async fn plan(
     advice: &mut Advice,
 ) -> Result<Vec<PlannedGroups>, KafkaError> {
     if source.hides(ResourceType::Group).await? {
-        let text = "let the mirror's user describe all groups of the source; otherwise they cannot move";
+        let text =
+            "let the mirror's user describe all groups and ACLs of the source; hidden groups cannot move";
         advice.tasks.push(text.to_owned());
     }
     let mut by_type: BTreeMap<String, Vec<String>> = BTreeMap::new();

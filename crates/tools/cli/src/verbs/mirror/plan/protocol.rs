@@ -7,7 +7,7 @@ use super::advice::Advice;
 use crate::kafka::admin::cluster::describe_cluster;
 use crate::kafka::consume::leader_offsets::LeaderOffsets;
 use crate::kafka::{Client, KafkaError, TopicView};
-use crate::verbs::mirror::source::{cluster_id, is_same_cluster};
+use crate::verbs::mirror::source::cluster_id;
 
 /// What fails without which APIs.
 const NEEDED_APIS: [(&str, &[ApiKey]); 5] = [
@@ -36,17 +36,12 @@ const NEEDED_APIS: [(&str, &[ApiKey]); 5] = [
 
 pub(super) async fn advise(
     source: &Client,
-    here: &Client,
     topics: &[TopicView],
     advice: &mut Advice,
 ) -> Result<(), KafkaError> {
     if cluster_id(source).await?.is_none() {
         let text = "the source has no cluster id, so the mirror cannot detect a wrong address";
         advice.notes.push(text.to_owned());
-    }
-    if is_same_cluster(source, here).await? {
-        let text = "correct bootstrap.servers of the source: it leads to this same cluster";
-        advice.tasks.push(text.to_owned());
     }
     if topics.iter().any(|topic| topic.id.is_nil()) {
         let text = "the source has no topic ids, so the mirror may not detect a topic that is created again";

@@ -1,12 +1,11 @@
 //! The source's schema registry: how it moves, and whether its ids mean other schemas here.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use strom_config::SCHEMAS_TOPIC;
 
 use super::advice::Advice;
-use crate::kafka::{Client, KafkaError, TopicView};
-use crate::verbs::mirror::registry::{load_registry, registry_topic};
+use crate::kafka::{Client, TopicView};
+use crate::verbs::mirror::registry::registry_topic;
+use crate::verbs::mirror::schema_ids::ambiguous_ids;
 
 /// `views` has all topics of the source, also those that the mirror does not select.
 pub(super) async fn advise(
@@ -30,38 +29,13 @@ pub(super) async fn advise(
          2. point clients at Strom's registry, and register new schemas at the old one; \
          3. stop the old registry, and run `strom mirror move-registry {mirror}`"
     ));
-    match Box::pin(ambiguous_ids(source, topic, here, &own)).await {
+    match Box::pin(ambiguous_ids(Ok(source), here)).await {
         Ok(ids) => advice.task(
             "these schema ids mean other schemas here, so consumers of the copies must keep using the old registry",
             &ids,
         ),
-        Err(error) => advice.unread("the schema ids of both clusters", &error),
+        Err(reason) => advice.tasks.push(format!(
+            "check the schema ids of both clusters by hand, because they cannot be read: {reason}"
+        )),
     }
-}
-
-async fn ambiguous_ids(
-    source: &Client,
-    source_topic: &str,
-    here: &Client,
-    topic: &str,
-) -> Result<Vec<String>, KafkaError> {
-    if here.existing_topics(&[topic.to_owned()]).await?.is_empty() {
-        return Ok(Vec::new());
-    }
-    let (old, own) = (
-        load_registry(source, source_topic).await?,
-        load_registry(here, topic).await?,
-    );
-    let mut guids: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-    for version in own.ids() {
-        let id = (version.context, version.id);
-        guids.entry(id).or_default().insert(version.guid);
-    }
-    let ambiguous = old.ids().filter(|version| {
-        let own = guids.get(&(version.context.clone(), version.id));
-        own.is_some_and(|own| !own.contains(&version.guid))
-    });
-    Ok(ambiguous
-        .map(|version| format!("{} ({})", version.id, version.subject))
-        .collect())
 }

@@ -1,10 +1,13 @@
-//! Checks that the source cluster has each batch of a copy, so that deleting the copy loses nothing.
+//! Checks that the source cluster has the records of a copy, so that deleting the copy loses nothing.
 
+use strom_config::{FORMER_TOPIC_IDS, split_topic_ids};
 use strom_kafka_codec::messages::describe_mirrors_response::MirrorTopic;
+use strom_mirror::{BatchIdentity, RecopyRule};
 use strom_operations::mirror_status::state_of;
 use strom_records::Batch;
 use strom_types::Offset;
 
+use crate::kafka::admin::configs::Resource;
 use crate::kafka::admin::mirrors::CopyState;
 use crate::kafka::consume::offsets::stored_range;
 use crate::kafka::{Client, KafkaError, TopicPartition, TopicView};
@@ -26,8 +29,17 @@ pub(super) async fn check_source_has_records(
     let unread = |error: KafkaError| format!("they cannot be compared: {error}");
     let copy = here.topic(&topic.topic).await.map_err(unread)?;
     let original = source.topic(&topic.topic).await.map_err(unread)?;
+    let is_same_topic = is_copy_of(&original, here).await.map_err(unread)?;
+    let failed = topic
+        .partitions
+        .iter()
+        .filter(|one| state_of(one) == CopyState::Failed);
+    let rule = RecopyRule::of(
+        &Vec::from_iter(failed.map(|one| one.detail.as_str())),
+        is_same_topic,
+    );
     for key in copy.keys() {
-        let missing = first_missing(&key, (source, &original), (here, &copy)).await;
+        let missing = first_missing(rule, &key, (source, &original), (here, &copy)).await;
         if let Some(offset) = missing.map_err(unread)? {
             return Err(format!(
                 "the source cluster lacks the records of {key} at offset {offset}"
@@ -37,8 +49,17 @@ pub(super) async fn check_source_has_records(
     Ok(())
 }
 
+/// The first of a copy's former ids is that of its source topic.
+async fn is_copy_of(original: &TopicView, here: &Client) -> Result<bool, KafkaError> {
+    let configs = here.describe_configs(&Resource::topic(&original.name)).await?;
+    let entry = configs.into_iter().find(|entry| entry.key == FORMER_TOPIC_IDS);
+    let ids = entry.and_then(|entry| entry.value).unwrap_or_default();
+    Ok(split_topic_ids(&ids).next() == Some(original.id.to_string().as_str()))
+}
+
 /// The offset of the first batch of the copy that the source lacks.
 async fn first_missing(
+    rule: RecopyRule,
     key: &TopicPartition,
     (source, original): (&Client, &TopicView),
     (here, copy): (&Client, &TopicView),
@@ -51,16 +72,16 @@ async fn first_missing(
     let (Some(source_leader), Some(leader)) = (leader(original), leader(copy)) else {
         return Ok(Some(range.start));
     };
-    let (mut at, source_range) = (range.start, stored_range(source, key).await?);
+    if let Some(offset) = RecopyRule::first_uncovered(&stored_range(source, key).await?, &range) {
+        return Ok(Some(offset));
+    }
+    let mut at = range.start;
     while at < range.end {
-        if !source_range.contains(&at) {
-            return Ok(Some(at));
-        }
         let (of_source, of_copy) = tokio::try_join!(
             source.stored_batches(key, source_leader, at),
             here.stored_batches(key, leader, at),
         )?;
-        match compared_until(&of_source, &of_copy) {
+        match rule.compared_until(&identities(&of_source), &identities(&of_copy)) {
             Ok(until) if until > at => at = until,
             Ok(_) => return Ok(Some(at)),
             Err(missing) => return Ok(Some(missing)),
@@ -69,47 +90,14 @@ async fn first_missing(
     Ok(None)
 }
 
-/// The offset up to which both clusters have returned their batches, or that of the first one that the source lacks.
-fn compared_until(source: &[Batch], copy: &[Batch]) -> Result<Offset, Offset> {
-    let end = |batches: &[Batch]| batches.last().map_or(0, |last| last.header.next_offset());
-    let until = end(source).min(end(copy));
-    let headers = copy.iter().map(|batch| batch.header);
-    let mut with_records = headers.filter(|header| header.base_offset < until && header.record_count > 0);
-    // The CRC covers everything but the offset and the leader epoch, which is different in each cluster.
-    let missing = with_records.find(|header| {
-        let found = source.binary_search_by_key(&header.base_offset, |batch| batch.header.base_offset);
-        let same = found.ok().and_then(|index| source.get(index));
-        same.is_none_or(|same| same.header.crc != header.crc)
+fn identities(batches: &[Batch]) -> Vec<BatchIdentity> {
+    let identities = batches.iter().map(|Batch { header, .. }| BatchIdentity {
+        base_offset: header.base_offset,
+        last_offset: header.last_offset(),
+        record_count: header.record_count,
+        crc: header.crc,
+        has_delete_horizon: header.delete_horizon_ms().is_some(),
+        producer: header.producer_batch(),
     });
-    missing.map_or(Ok(until), |header| Err(header.base_offset))
-}
-
-#[cfg(test)]
-mod tests {
-    use strom_records::{BatchBuilder, NewRecord};
-
-    use super::*;
-
-    fn batches(values: &[(Offset, &str)]) -> Vec<Batch> {
-        let batches = values.iter().map(|&(offset, value)| {
-            let mut batch = BatchBuilder::new().base_offset(offset);
-            let record = NewRecord {
-                value: Some(value.as_bytes()),
-                ..Default::default()
-            };
-            batch.push(&record).unwrap();
-            Batch::whole(batch.build().unwrap()).unwrap()
-        });
-        batches.collect()
-    }
-
-    #[test]
-    fn each_batch_of_the_copy_must_be_in_the_source() {
-        let copy = batches(&[(0, "a"), (2, "c")]);
-        let compared = |source: &[(Offset, &str)]| compared_until(&batches(source), &copy);
-        assert_eq!(compared(&[(0, "a"), (1, "b"), (2, "c"), (3, "d")]), Ok(3));
-        assert_eq!(compared(&[(0, "a")]), Ok(1), "the next fetch shows more");
-        assert_eq!(compared(&[(0, "a"), (2, "x")]), Err(2));
-        assert_eq!(compared(&[(2, "c")]), Err(0));
-    }
+    identities.collect()
 }

@@ -15,9 +15,9 @@ const FETCH_BYTES: i32 = 256 << 10;
 
 /// An offset in a batch that cannot be decoded.
 #[derive(Debug)]
-pub(super) struct UnreadableRecord {
-    pub(super) offset: Offset,
-    pub(super) reason: String,
+pub(crate) struct UnreadableRecord {
+    pub(crate) offset: Offset,
+    pub(crate) reason: String,
 }
 
 /// The batch whose records are being read.
@@ -62,7 +62,7 @@ impl BatchCursor {
     }
 }
 
-pub(super) struct RecordReader<'a> {
+pub(crate) struct RecordReader<'a> {
     client: &'a Client,
     key: TopicPartition,
     fetcher: Fetcher<'a>,
@@ -74,7 +74,7 @@ pub(super) struct RecordReader<'a> {
 }
 
 impl<'a> RecordReader<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         client: &'a Client,
         key: TopicPartition,
         range: Range<Offset>,
@@ -99,16 +99,16 @@ impl<'a> RecordReader<'a> {
     }
 
     /// Sets the topic's `max.message.bytes`, which can raise [`decompressed_bytes_max`].
-    pub(super) fn message_bytes_max(mut self, bytes: usize) -> Self {
+    pub(crate) fn message_bytes_max(mut self, bytes: usize) -> Self {
         self.message_bytes_max = bytes;
         self
     }
 
-    pub(super) fn key(&self) -> &TopicPartition {
+    pub(crate) fn key(&self) -> &TopicPartition {
         &self.key
     }
 
-    pub(super) fn end(&self) -> Offset {
+    pub(crate) fn end(&self) -> Offset {
         self.left.end
     }
 
@@ -117,7 +117,7 @@ impl<'a> RecordReader<'a> {
         position.copied().unwrap_or(self.left.end)
     }
 
-    pub(super) fn seek(&mut self, offset: Offset) {
+    pub(crate) fn seek(&mut self, offset: Offset) {
         if !(self.left.start..self.fetched_end()).contains(&offset) {
             self.batches.clear();
             self.open = None;
@@ -127,7 +127,7 @@ impl<'a> RecordReader<'a> {
     }
 
     /// The next batch that overlaps the range, or `None` at its end. Markers are left out.
-    pub(super) async fn next_batch(&mut self) -> Result<Option<Batch>, KafkaError> {
+    pub(crate) async fn next_batch(&mut self) -> Result<Option<Batch>, KafkaError> {
         let mut deadline = self.client.deadline();
         loop {
             while let Some(batch) = self.batches.pop_front() {
@@ -151,7 +151,7 @@ impl<'a> RecordReader<'a> {
     }
 
     /// The next record, or `None` at the end of the range. Reading can continue after an unreadable record.
-    pub(super) async fn next_record(
+    pub(crate) async fn next_record(
         &mut self,
     ) -> Result<Option<Result<StoredRecord, UnreadableRecord>>, KafkaError> {
         loop {

@@ -1,0 +1,131 @@
+//! Decides which ACLs belong to a mirror, and which of them affect more than the mirror.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use strom_security::acl::{AclBinding, PatternType, Permission, ResourceType, WILDCARD};
+
+use crate::verbs::mirror::names::NameFilter;
+use crate::verbs::mirror::source::sample_name;
+
+/// What a mirror selects, and the names that its source has.
+pub(super) struct AclScope {
+    pub(super) topic_filter: NameFilter,
+    pub(super) group_filter: NameFilter,
+    pub(super) topics: BTreeSet<String>,
+    pub(super) groups: BTreeSet<String>,
+}
+
+/// The names in this cluster that do not belong to the mirror. Those of a missing type are unknown.
+#[derive(Default)]
+pub(super) struct LocalResources(pub(super) BTreeMap<ResourceType, BTreeSet<String>>);
+
+impl AclScope {
+    /// Whether the ACL applies to a selected name. Any application may need those for other types of resources.
+    pub(super) fn includes(&self, acl: &AclBinding) -> bool {
+        let (filter, names) = match acl.resource_type {
+            ResourceType::Topic => (&self.topic_filter, &self.topics),
+            ResourceType::Group => (&self.group_filter, &self.groups),
+            _ => return true,
+        };
+        is_wildcard(acl)
+            || filter.selects(&acl.resource_name)
+            || filter.selects(&sample_name(acl))
+            || names
+                .iter()
+                .any(|name| applies_to(acl, name) && filter.selects(name))
+    }
+
+    /// The included ACLs, and each denial that limits one of them.
+    pub(super) fn select(&self, acls: &BTreeSet<AclBinding>) -> Vec<AclBinding> {
+        let (mut included, mut denials): (Vec<_>, Vec<_>) =
+            acls.iter().cloned().partition(|acl| self.includes(acl));
+        denials.retain(|acl| {
+            acl.permission == Permission::Deny && included.iter().any(|other| overlap(acl, other))
+        });
+        // A copy that is interrupted must not allow more than the source.
+        included.extend(denials);
+        included.sort_by_key(|acl| acl.permission != Permission::Deny);
+        included
+    }
+}
+
+impl LocalResources {
+    pub(super) fn remove(&mut self, kind: ResourceType, name: &str) {
+        if let Some(names) = self.0.get_mut(&kind) {
+            names.remove(name);
+        }
+    }
+
+    /// With `allow.everyone.if.no.acl.found`, even an ACL that allows something locks out all other users.
+    pub(super) fn may_be_affected_by(&self, acl: &AclBinding) -> bool {
+        let names = self.0.get(&acl.resource_type);
+        is_wildcard(acl) || names.is_none_or(|names| names.iter().any(|name| applies_to(acl, name)))
+    }
+}
+
+fn is_wildcard(acl: &AclBinding) -> bool {
+    acl.pattern_type == PatternType::Literal && acl.resource_name == WILDCARD
+}
+
+fn applies_to(acl: &AclBinding, name: &str) -> bool {
+    match acl.pattern_type {
+        PatternType::Literal => is_wildcard(acl) || name == acl.resource_name,
+        PatternType::Prefixed => name.starts_with(&acl.resource_name),
+    }
+}
+
+fn overlap(one: &AclBinding, other: &AclBinding) -> bool {
+    one.resource_type == other.resource_type
+        && (applies_to(one, &other.resource_name) || applies_to(other, &one.resource_name))
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_security::Principal;
+    use strom_security::acl::Operation;
+
+    use super::*;
+
+    /// A name that ends with a dash is a prefix.
+    fn acl(name: &str, permission: Permission) -> AclBinding {
+        AclBinding {
+            resource_type: ResourceType::Topic,
+            resource_name: name.to_owned(),
+            pattern_type: if name.ends_with('-') {
+                PatternType::Prefixed
+            } else {
+                PatternType::Literal
+            },
+            principal: Principal::user("alice"),
+            host: WILDCARD.to_owned(),
+            operation: Operation::Read,
+            permission,
+        }
+    }
+
+    #[test]
+    fn a_prefix_is_copied_with_the_denials_that_limit_it() {
+        let scope = AclScope {
+            topic_filter: NameFilter::new(&["shop-orders".to_owned()], &[]).unwrap(),
+            group_filter: NameFilter::new(&[], &[]).unwrap(),
+            topics: BTreeSet::from(["shop-orders".to_owned(), "hr-pay".to_owned()]),
+            groups: BTreeSet::new(),
+        };
+        let wanted = [
+            acl("shop-cards", Permission::Deny),
+            acl("shop-", Permission::Allow),
+        ];
+        let mut all = BTreeSet::from(wanted.clone());
+        all.extend([acl("hr-", Permission::Allow), acl("hr-pay", Permission::Deny)]);
+        assert_eq!(scope.select(&all), wanted);
+    }
+
+    #[test]
+    fn wildcards_and_unknown_names_need_a_confirmation() {
+        let mut local = LocalResources::default();
+        assert!(local.may_be_affected_by(&acl("orders", Permission::Allow)));
+        local.0.insert(ResourceType::Topic, BTreeSet::new());
+        assert!(!local.may_be_affected_by(&acl("orders", Permission::Allow)));
+        assert!(local.may_be_affected_by(&acl(WILDCARD, Permission::Allow)));
+    }
+}

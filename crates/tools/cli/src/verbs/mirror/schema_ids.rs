@@ -1,0 +1,74 @@
+//! Finds schema ids that would have two meanings once a mirror brings the source's records.
+
+use strom_config::SCHEMAS_TOPIC;
+use strom_operations::partition_names::named;
+use strom_schema_registry::Registry;
+use strom_types::ErrorCode;
+
+use super::registry::{load_registry, registry_topic};
+use super::source::SourceCluster;
+use crate::exit::Error;
+use crate::kafka::{Client, KafkaError};
+use crate::output::Output;
+
+/// Refuses a mirror whose records this cluster's registry would decode with the wrong schemas. If that is unknown, a
+/// script gets only a warning, because released versions created mirrors without a connection to the source.
+pub(super) async fn check(
+    source: Result<SourceCluster, Error>,
+    here: &Client,
+    yes: bool,
+    output: &mut Output,
+) -> Result<(), Error> {
+    let source = source.map_err(|error| error.to_string());
+    let client = source.as_ref().map(|source| &source.client);
+    match Box::pin(ambiguous_ids(client.map_err(Clone::clone), here)).await {
+        Ok(ids) if ids.is_empty() => Ok(()),
+        Ok(ids) => Err(Error::failed(
+            format!(
+                "consumers would decode copied records wrongly, because the source cluster uses or will use these ids of \
+                 this cluster's registry for other schemas: {}",
+                named(&ids)
+            ),
+            "add --no-schema-check if the copied records have no schema ids, or their consumers keep the source's registry",
+        )),
+        Err(reason) => {
+            output.note(&format!(
+                "warning: copied records may have ids that mean other schemas here. The ids cannot be compared: {reason}"
+            ));
+            output.confirm_at_terminal("to create: a mirror whose schema ids are not checked", yes)
+        }
+    }
+}
+
+/// The ids with their subjects here, or why they are unknown. The source is needed only if this cluster has schemas.
+pub(super) async fn ambiguous_ids(
+    source: Result<&Client, String>,
+    here: &Client,
+) -> Result<Vec<String>, String> {
+    let of_here = |error| format!("in this cluster: {error}");
+    let topic = registry_topic(here).await.map_err(of_here)?;
+    let own = load_if_present(here, &topic).await.map_err(of_here)?;
+    let Some(own) = own.filter(|own| own.version_count() > 0) else {
+        return Ok(Vec::new());
+    };
+    let source = source?;
+    for name in [topic.as_str(), SCHEMAS_TOPIC] {
+        let old = load_if_present(source, name).await;
+        if let Some(old) = old.map_err(|error| format!("in the source cluster: {error}"))? {
+            let ids = own.ambiguous_ids(&old).into_iter();
+            return Ok(ids.map(|own| format!("{} ({})", own.id, own.subject)).collect());
+        }
+    }
+    Err(format!(
+        "the source cluster has no topic {topic}, but may use a registry with another storage"
+    ))
+}
+
+/// A topic that the user may not describe is an error.
+async fn load_if_present(client: &Client, topic: &str) -> Result<Option<Registry>, KafkaError> {
+    match client.topic(topic).await {
+        Ok(_) => load_registry(client, topic).await.map(Some),
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
