@@ -15,6 +15,7 @@ use crate::ExitCode;
 
 const OFFSET_NOT_AVAILABLE: i16 = 78;
 const POLICY_VIOLATION: i16 = 44;
+const UNKNOWN_TOPIC: i16 = 3;
 
 /// Restores a topic with one partition. ListOffsets returns this error code for it.
 async fn restore(leader_id: i32, error_code: i16) -> CommandResult {
@@ -90,7 +91,11 @@ async fn replace(options: &str, fault: &'static str) -> (bool, String) {
     let broker = FakeBroker::start(move |call| {
         let step = |name: &str| {
             log.lock().unwrap().push(name.to_owned());
-            if name == fault { POLICY_VIOLATION } else { 0 }
+            match (name, fault) {
+                ("delete", "deleted meanwhile") => UNKNOWN_TOPIC,
+                _ if name == fault => POLICY_VIOLATION,
+                _ => 0,
+            }
         };
         match call.key {
             ApiKey::ApiVersions => call.announce_registry("", "").unwrap(),
@@ -148,6 +153,12 @@ async fn the_topic_of_the_registry_is_deleted_only_if_it_can_be_restored() {
         ("_schemas", "", false, "check"),
         ("_schemas --yes", "check", false, "check"),
         ("_schemas --yes", "delete", false, "check unmark delete mark"),
+        (
+            "_schemas --yes",
+            "deleted meanwhile",
+            true,
+            "check unmark delete restore",
+        ),
         ("_schemas --yes", "absent", true, "restore"),
         ("_schemas --yes", "mirror", false, ""),
         ("orders --yes", "", false, ""),

@@ -2,6 +2,7 @@
 
 use strom_config::SCHEMA_REGISTRY;
 use strom_kafka_codec::messages::create_topics_response::CreatableTopicResult;
+use strom_types::ErrorCode;
 
 use super::REFUSED;
 use crate::changes::restore::RestoreTarget;
@@ -59,7 +60,13 @@ pub(super) async fn replace(
     );
     output.confirm(&plan, yes)?;
     set_mark(name, false, client).await?;
-    if let Err(error) = delete_topic(client, name).await {
+    // A deletion can wait for a restore point and time out. The client's next attempt may then find no topic.
+    if let Err(error) = delete_topic(client, name).await
+        && error.code() != Some(ErrorCode::UnknownTopicOrPartition)
+    {
+        output.note(&format!(
+            "{name} is not restored. If it is deleted later, the registry has no schemas until you run this command again"
+        ));
         if let Err(error) = set_mark(name, true, client).await {
             output.note(&format!(
                 "warning: cannot set {SCHEMA_REGISTRY}=true again: {error}"
