@@ -121,6 +121,17 @@ async fn a_move_that_could_lose_schemas_is_refused() {
 }
 
 #[tokio::test]
+async fn a_move_names_the_schemas_that_cannot_be_parsed() {
+    let value = r#"{"subject":"orders-value","version":1,"id":7,"schema":"\"Missing\"","deleted":false}"#;
+    let (mut source, mut here) = clusters();
+    source.records = vec![(0, ORDERS.1, Some(value))];
+    here.records.clone_from(&source.records);
+    let ran = run("move-registry old --dry-run", source, here).await;
+    assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
+    assert!(ran.err.contains("version 1 of orders-value"), "{}", ran.err);
+}
+
+#[tokio::test]
 async fn a_registry_without_the_mark_or_with_an_ambiguous_id_is_an_obstacle() {
     for (records, is_marked, expected) in [
         (&[ORDERS][..], true, &[][..]),

@@ -207,6 +207,13 @@ impl RegistryCopy<'_> {
                 "the gateway's log names the first one; add --force if no client needs these records",
             ));
         }
+        let unparsable = registry.unparsable_schemas(&|| false).unwrap_or_default();
+        if !unparsable.is_empty() {
+            output.note(&format!(
+                "warning: requests that need a parsed schema, such as format=serialized, may fail for {}",
+                named(&Vec::from_iter(unparsable.iter().map(ToString::to_string)))
+            ));
+        }
         let versions = quantity(registry.version_count(), "schema version");
         output.note(&format!("this cluster serves the same ids for {versions}"));
         Ok(())

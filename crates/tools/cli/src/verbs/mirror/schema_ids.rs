@@ -29,7 +29,8 @@ pub(super) async fn check(
                  this cluster's registry for other schemas: {}",
                 named(&ids)
             ),
-            "add --no-schema-check if the copied records have no schema ids, or their consumers keep the source's registry",
+            "add --no-schema-check if the copied records have no schema ids, or their consumers keep the source's registry; \
+             if no record here uses these ids, see \"Ids\" in docs/using/schema-registry.md",
         )),
         Err(reason) => {
             output.note(&format!(
