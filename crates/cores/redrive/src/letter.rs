@@ -46,7 +46,9 @@ pub enum Obstacle {
         "the group has no start offset in the original partition; start a consumer, or reset the group's offsets"
     )]
     StartOffsetMissing,
-    #[error("the group has no offsets in the topic that the letter names")]
+    #[error(
+        "the group has no offsets in the topic that the letter names; if it should read that topic, start a consumer, or reset the group's offsets"
+    )]
     TopicNotRead,
     #[error("there is no copy, and the original record seems not to have reached this cluster")]
     RecordNotMirrored,

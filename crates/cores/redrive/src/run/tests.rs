@@ -270,6 +270,8 @@ fn a_topic_that_the_group_does_not_read_gets_nothing() {
         .insert(TopicPartition::new("jobs2", 0), position);
     let obstacle = run.parse_letter(at(0), Some(letter("workers", 7))).err();
     assert_eq!(obstacle, Some(Obstacle::TopicNotRead));
+    // Without a remedy, users would skip the letters of a topic that was created again.
+    assert!(Obstacle::TopicNotRead.to_string().contains("start a consumer"));
 }
 
 /// Sends the records 0 to 20 to a topic that refuses 10 and 11. Returns the written ones, and the last checkpoint.
