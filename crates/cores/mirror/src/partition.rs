@@ -171,6 +171,13 @@ impl MirroredPartition {
         }
     }
 
+    /// The source has no such partition. It may have been added here after the promotion.
+    pub fn on_absent(&mut self, now: Mono) {
+        if let Phase::Watching(watch) = &mut self.phase {
+            watch.on_absent(now);
+        }
+    }
+
     /// The source did not answer, or has refused a request.
     pub fn on_unavailable(&mut self, now: Mono, problem: String) {
         match &mut self.phase {

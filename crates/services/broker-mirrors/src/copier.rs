@@ -273,6 +273,9 @@ impl Copier {
                 let problem = "the partition has no leader in the source cluster".to_owned();
                 copy.core.on_unavailable(now, problem);
             }
+            if self.leaders.lacks(topic, key.partition, now) {
+                copy.core.on_absent(now);
+            }
         }
         for key in deleted {
             let (mut effects, mut end) = (Vec::new(), None);

@@ -59,6 +59,14 @@ impl SourceLeaders {
         is_unknown || self.get(topic, partition).is_some()
     }
 
+    /// Whether the source has answered that it has no such partition.
+    pub(crate) fn lacks(&self, topic: &str, partition: i32, now: Mono) -> bool {
+        match self.topics.get(topic) {
+            Some(known) if !known.leaders.is_empty() => !known.leaders.contains_key(&partition),
+            _ => self.is_deleted(topic, now),
+        }
+    }
+
     /// Call this when a leader has refused a request or cannot be reached.
     pub(crate) fn forget(&mut self, topic: &str) {
         if let Some(topic) = self.topics.get_mut(topic) {
@@ -172,6 +180,18 @@ mod tests {
         assert_eq!(leaders.take_stale(at(900)), Vec::<String>::new());
         leaders.forget("orders");
         assert_eq!(leaders.take_stale(at(900)), ["orders"]);
+    }
+
+    #[test]
+    fn only_an_answer_shows_that_a_partition_does_not_exist() {
+        let mut leaders = SourceLeaders::default();
+        leaders.retain(&BTreeSet::from(["orders".into()]));
+        leaders.update(Mono(0), &response(3, &[]));
+        assert!(!leaders.lacks("orders", 0, Mono(0)));
+        assert!(leaders.lacks("orders", 0, Mono(0) + DELETED_AFTER));
+        leaders.update(Mono(0), &response(0, &[(-1, 1)]));
+        assert!(!leaders.lacks("orders", 0, Mono(0)), "it has no leader");
+        assert!(leaders.lacks("orders", 1, Mono(0)));
     }
 
     #[test]

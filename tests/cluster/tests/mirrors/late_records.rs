@@ -11,10 +11,10 @@ use strom_types::ProducerBatch;
 use tempfile::TempDir;
 
 use super::{
-    CREATE, DIVERGED, MIRROR, PROMOTE, PROMOTED, TOPIC, alter, forwarding_target, partitions, read, source,
-    switch, target, wait_copied, write,
+    CREATE, DIVERGED, MIRROR, PROMOTE, PROMOTED, TOPIC, add_third_partition, alter, forwarding_target,
+    partitions, read, source, switch, target, wait_copied, write,
 };
-use crate::command_line::strom;
+use crate::command_line::{strom, succeeds};
 
 const APPEND: &str = "append-late old --all --yes";
 const PROGRESS: &str = "__strom_late_records";
@@ -109,4 +109,22 @@ async fn a_run_continues_after_one_that_was_killed_before_or_after_its_write() {
         assert_eq!(write(&target, announced).await, offset, "a delayed request");
     }
     assert_eq!(values(&target).await, ["a", "b", "c", "d", "e"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_that_only_this_cluster_has_does_not_prevent_the_deletion() {
+    let (folder, source) = (TempDir::new().unwrap(), source().await);
+    let mut target = target(&source, &folder).await;
+    target.allow_log("mirror");
+    assert_eq!(alter(&target, CREATE).await, NONE);
+    wait_copied(&source, &target).await;
+    switch(&target, PROMOTE, PROMOTED).await;
+    add_third_partition(&mut RawClient::connect(&target.bootstrap()).await).await;
+    until("the leaders know the source's ends", || async {
+        let partitions = partitions(&target).await?;
+        let known = partitions.iter().filter(|one| one.source_end_offset == 0);
+        (known.count() == 3).then_some(())
+    })
+    .await;
+    Box::pin(succeeds(&target, "mirror delete old --yes")).await;
 }

@@ -30,6 +30,11 @@ impl SourceWatch {
         (self.extent, self.due, self.problem) = (Some(extent), now + WATCH_INTERVAL, None);
     }
 
+    /// A partition that does not exist has no late records. Those that were counted before stay.
+    pub(crate) fn on_absent(&mut self, now: Mono) {
+        self.on_offsets(now, self.extent.unwrap_or(SourceExtent { start: 0, end: 0 }));
+    }
+
     pub(crate) fn on_unavailable(&mut self, now: Mono, problem: String) {
         (self.due, self.problem) = (now + PAUSE_MAX, Some(problem));
     }

@@ -74,8 +74,9 @@ impl Copier {
             self.timed.insert(key);
             return None;
         };
-        let has_source = copy.core.copy().is_some() || copy.core.reverse().is_some();
-        if has_source && self.leaders.get(copy.partition.topic(), key.partition).is_none() {
+        let needs_leader =
+            copy.core.copy().is_some() || copy.core.reverse().is_some() || copy.core.needs_offsets(now);
+        if needs_leader && self.leaders.get(copy.partition.topic(), key.partition).is_none() {
             // The partition may be newer than the topic's leaders.
             self.leaders.forget(copy.partition.topic());
         }
