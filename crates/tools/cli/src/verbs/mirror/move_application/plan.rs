@@ -101,7 +101,11 @@ impl ClusterSurvey {
             if request.transactional_ids.contains(id) {
                 Some(true)
             } else if let Some(application) = streams_application(id) {
-                Some(application == group)
+                // Other clients use such names, too, so the name counts only if it is that of a group.
+                match application == group || self.groups.contains(application) {
+                    true => Some(application == group),
+                    false => self.commits_for(group, writer),
+                }
             } else if !writer.topics.is_disjoint(&internal) {
                 Some(true)
             } else {

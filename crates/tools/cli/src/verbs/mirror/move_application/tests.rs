@@ -170,6 +170,15 @@ fn the_operator_decides_about_ids_without_a_known_owner() {
 }
 
 #[test]
+fn an_id_that_only_looks_like_one_of_kafka_streams_may_belong_to_the_application() {
+    let (id, own) = (STREAMS_ID.replace("app", "tx"), coordinator_partition("app", 50));
+    MoveCase::new().with_writer(&id, Some(own)).expect("Switch", "");
+    MoveCase::new()
+        .with_writer(&id, None)
+        .expect("Refuse", "may belong to it");
+}
+
+#[test]
 fn what_is_unknown_does_not_count_as_none() {
     let refuses = |change: fn(&mut MoveCase), text: &str| {
         let mut case = MoveCase::new();
