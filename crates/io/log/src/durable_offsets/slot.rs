@@ -6,8 +6,9 @@ use strom_types::{Offset, TopicId, TopicIdPartition};
 
 /// A power of two, so that no slot spans two sectors.
 pub(super) const SLOT_BYTES: usize = 32;
-/// As much of a segment's base offset as fits beside a CRC.
-const BASE_OFFSET_MASK: Offset = (1 << 30) - 1;
+/// Only 30 bits of a segment's base offset fit beside a CRC. The modulus is a prime, because a restore skips offsets in
+/// powers of two. The segments before and after that gap must not look alike.
+const BASE_OFFSET_MODULUS: Offset = (1 << 30) - 35;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum SlotKey {
@@ -31,7 +32,7 @@ pub(crate) struct FirstBatch(pub(super) i64);
 
 impl FirstBatch {
     pub(crate) fn new(segment_base: Offset, crc: u32) -> Self {
-        FirstBatch((((segment_base & BASE_OFFSET_MASK) + 1) << 32) | i64::from(crc))
+        FirstBatch(((segment_base.rem_euclid(BASE_OFFSET_MODULUS) + 1) << 32) | i64::from(crc))
     }
 
     /// `None` if the batch is in another segment.

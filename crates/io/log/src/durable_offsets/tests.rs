@@ -89,6 +89,15 @@ fn a_first_batch_is_read_back_until_its_log_is_truncated_or_deleted() {
 }
 
 #[test]
+fn a_first_batch_does_not_describe_the_segment_after_skipped_offsets() {
+    let batch = FirstBatch::new(900, 7);
+    assert_eq!(batch.crc_in(900), Some(7));
+    for bits in 0..62 {
+        assert_eq!(batch.crc_in(900 + (1_i64 << bits)), None, "{bits}");
+    }
+}
+
+#[test]
 fn slots_of_deleted_logs_are_reused_after_a_sync() {
     let disk = FaultStorage::default();
     let ends = on(&disk);
