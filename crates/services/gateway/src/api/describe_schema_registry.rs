@@ -62,7 +62,9 @@ async fn health(gateway: &GatewayState) -> DescribeSchemaRegistryResponse {
     );
     let topic = image.topic_by_name(&name);
     let mirrored = topic.and_then(|topic| image.mirrors().topic(topic.id));
+    let highest_ids = &image.schema_ids.record().highest_ids;
     DescribeSchemaRegistryResponse {
+        highest_id: highest_ids.values().copied().max().unwrap_or(0),
         read_error: snapshot.err().map(ByteStr::from),
         read_only_reason: gateway
             .schema_registry()

@@ -80,6 +80,7 @@ pub(super) struct MirrorCluster {
     pub(super) levels: (i16, i16),
     /// Those of every partition.
     pub(super) records: Vec<StoredRecord>,
+    pub(super) highest_schema_id: i32,
     /// Refuses to describe unknown topics, or transactional ids.
     pub(super) hides: Option<ApiKey>,
     /// Refuses to describe the topics with this prefix.
@@ -121,6 +122,7 @@ impl MirrorCluster {
             is_slow: false,
             levels: (8, 8),
             records: Vec::new(),
+            highest_schema_id: 0,
             hides: None,
             hidden_prefix: None,
             changes: Arc::default(),
@@ -205,6 +207,7 @@ impl MirrorCluster {
             ApiKey::DescribeSchemaRegistry => call.reply(&DescribeSchemaRegistryResponse {
                 security_protocol: Some("PLAINTEXT".into()),
                 topic: "_schemas".into(),
+                highest_id: self.highest_schema_id,
                 ..Default::default()
             }),
             ApiKey::DescribeTransactions => call.reply(&DescribeTransactionsResponse {

@@ -207,6 +207,16 @@ async fn no_mirror_is_created_if_its_ids_mean_other_schemas_here() {
 }
 
 #[tokio::test]
+async fn the_ids_of_a_deleted_topic_still_count() {
+    for (highest_id, code) in [(0, ExitCode::Ok), (3, ExitCode::Failed)] {
+        let mut here = MirrorCluster::with_registry("new", &[]);
+        (here.topics, here.highest_schema_id) = (Vec::new(), highest_id);
+        let ran = run("create old --yes --no-acls --no-quotas", clusters().0, here).await;
+        assert_eq!(ran.code, code, "{}", ran.err);
+    }
+}
+
+#[tokio::test]
 async fn a_hidden_topic_does_not_count_as_a_registry_without_schemas() {
     let mut here = MirrorCluster::with_registry("new", &[]);
     (here.topics, here.hides) = (Vec::new(), Some(strom_kafka_codec::ApiKey::Metadata));

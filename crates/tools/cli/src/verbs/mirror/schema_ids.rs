@@ -5,9 +5,10 @@ use strom_operations::partition_names::named;
 use strom_schema_registry::Registry;
 use strom_types::ErrorCode;
 
-use super::registry::{load_registry, registry_topic};
+use super::registry::load_registry;
 use super::source::SourceCluster;
 use crate::exit::Error;
+use crate::kafka::admin::schema_registry::registry_health;
 use crate::kafka::{Client, KafkaError};
 use crate::output::Output;
 
@@ -41,21 +42,29 @@ pub(super) async fn check(
     }
 }
 
-/// The ids with their subjects here, or why they are unknown. The source is needed only if this cluster has schemas.
+/// The ids with their subjects here, or why they are unknown. The source is needed only if this cluster has had schemas.
 pub(super) async fn ambiguous_ids(
     source: Result<&Client, String>,
     here: &Client,
 ) -> Result<Vec<String>, String> {
     let of_here = |error| format!("in this cluster: {error}");
-    let topic = registry_topic(here).await.map_err(of_here)?;
+    let health = registry_health(here).await.map_err(of_here)?;
+    let (topic, highest_id) = health.map_or((SCHEMAS_TOPIC.to_owned(), 0), |health| {
+        (health.topic.to_string(), health.highest_id)
+    });
     let own = load_if_present(here, &topic).await.map_err(of_here)?;
-    let Some(own) = own.filter(|own| own.version_count() > 0) else {
+    let own = own.filter(|own| own.version_count() > 0);
+    if own.is_none() && highest_id == 0 {
         return Ok(Vec::new());
-    };
+    }
     let source = source?;
     for name in [topic.as_str(), SCHEMAS_TOPIC] {
         let old = load_if_present(source, name).await;
         if let Some(old) = old.map_err(|error| format!("in the source cluster: {error}"))? {
+            let Some(own) = own else {
+                // Records here may still carry them.
+                return Ok(vec![format!("up to {highest_id} (their schemas are deleted)")]);
+            };
             let ids = own.ambiguous_ids(&old).into_iter();
             return Ok(ids.map(|own| format!("{} ({})", own.id, own.subject)).collect());
         }
