@@ -118,6 +118,8 @@ pub struct GroupTracker<K> {
     missing_since: Option<Mono>,
     /// The source's offsets that are older than an anonymous commit here.
     superseded: BTreeMap<K, Offset>,
+    /// The offsets here that are older than a reset at the source.
+    outdated: BTreeMap<K, Offset>,
     /// When all copies were last written here.
     refreshed_at: Option<Mono>,
     /// The ranges of a share group that were last written here.
@@ -137,6 +139,7 @@ impl<K> Default for GroupTracker<K> {
             sent: BTreeMap::new(),
             missing_since: None,
             superseded: BTreeMap::new(),
+            outdated: BTreeMap::new(),
             refreshed_at: None,
             ranges: BTreeMap::new(),
             is_displaced: false,
@@ -188,6 +191,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
             None => Presence::Never,
         });
         self.expire_superseded(facts);
+        self.update_outdated(facts);
         self.is_displaced &= source.members > 0;
         let written = self.written.take().filter(|_| here.side != GroupSide::Here);
         self.written = written.and_then(|written| written.observe(now, facts));

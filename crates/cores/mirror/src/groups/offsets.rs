@@ -127,7 +127,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
                 Some(&here) if here <= source => false,
                 // The group has read the records in between here. Only a reset at the source sets it back.
                 Some(_) if facts.here.side == GroupSide::Returned => {
-                    before.is_some_and(|before| source < before)
+                    before.is_some_and(|before| source < before) || self.outdated.contains_key(key)
                 }
                 // A client without membership has committed here, or the group was reset at the source.
                 Some(_) => is_last || before.is_some_and(|before| source != before),

@@ -64,4 +64,19 @@ impl<K: Ord + Clone> GroupTracker<K> {
                 && commit.is_none_or(|commit| commit.position_here() == commit.role.position_here(*offset))
         });
     }
+
+    /// A group can be reset at the source before it goes back. The reset is copied only after that.
+    pub(super) fn update_outdated(&mut self, facts: &GroupFacts<K>) {
+        let GroupFacts { here, source, .. } = facts;
+        for (key, handled) in self.source.iter().flatten() {
+            if here.side == GroupSide::Here
+                && let Some((commit, &offset)) = source.offsets.get(key).zip(here.offsets.get(key))
+                && commit.offset < offset.min(*handled)
+            {
+                self.outdated.insert(key.clone(), offset);
+            }
+        }
+        self.outdated
+            .retain(|key, offset| !here.has_members && here.offsets.get(key) == Some(&*offset));
+    }
 }

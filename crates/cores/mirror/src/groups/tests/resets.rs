@@ -23,6 +23,20 @@ fn a_reset_holds_until_the_next_commit_at_the_source() {
 }
 
 #[test]
+fn a_reset_at_the_source_is_copied_when_the_group_has_gone_back() {
+    // the source's offset before the group goes back, the offset here after that → committed
+    for (reset, here, committed) in [(10, 100, Some(20)), (10, 150, None), (15, 100, None)] {
+        let mut tracker = Tracker::default();
+        for source in [15, reset] {
+            let step = tracker.observe(at(0), &group(ReadOnly, Here, Some(100), source));
+            assert_eq!(step, GroupStep::Keep);
+        }
+        let returned = group(ReadOnly, Returned, Some(here), 20);
+        assert_eq!(copy(&mut tracker, &returned, 500, true), committed);
+    }
+}
+
+#[test]
 fn a_change_that_would_not_hold_is_refused() {
     let (mut tracker, mut facts) = (Tracker::default(), group(ReadOnly, Source, Some(5), 5));
     assert_eq!(facts.check_deletion(&[0, 1]), Err(ErrorCode::NonEmptyGroup));
