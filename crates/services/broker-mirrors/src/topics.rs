@@ -98,7 +98,7 @@ impl TopicFollower {
             let problems = match self.is_responsible() {
                 true => match self.follow(&wanted).await {
                     Ok(problems) => problems,
-                    Err(problem) => vec![(String::new(), problem)],
+                    Err(problem) => name_checks::unanswered(problem, &wanted),
                 },
                 false => Vec::new(),
             };

@@ -12,6 +12,8 @@ use super::TopicProblems;
 
 /// The controllers renew a question sooner than this while a client still waits.
 const QUESTION_LIFETIME: Duration = Duration::from_secs(60);
+const UNANSWERED: &str = "clients cannot create it here until the source cluster answers; if that cluster is gone, \
+                          fail over all topics, or delete the mirror";
 
 /// A name, and the time by the controllers' clock at which a client asked for it.
 type Question = (String, i64);
@@ -60,6 +62,14 @@ pub(super) async fn absent(
     }
     let response = client.metadata_once(Some(names), client.deadline()).await?;
     Ok(absent_in(&response, problems))
+}
+
+/// The problem of the whole mirror, and the names that it blocks. A client that creates its topic with a Metadata request
+/// gets no error message, so only operators can see why it waits.
+pub(super) fn unanswered(problem: String, names: &[String]) -> TopicProblems {
+    let mut problems = vec![(String::new(), problem)];
+    problems.extend(names.iter().map(|name| (name.clone(), UNANSWERED.to_owned())));
+    problems
 }
 
 fn absent_in(response: &MetadataResponse, problems: &mut TopicProblems) -> Vec<String> {
