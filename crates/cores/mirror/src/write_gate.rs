@@ -43,6 +43,8 @@ pub struct WriteGate<W, A> {
     role: MirrorRole,
     /// The records after the promotion are copied back.
     copies_back: bool,
+    /// The last [`kept_from`](Self::kept_from) of this replica's leader.
+    kept_by_leader: Offset,
     last_id: ForwardId,
     /// Only while this replica leads a partition of a mirror that forwards writes.
     leadership: Option<Box<GateLeadership<W, A>>>,
@@ -92,6 +94,7 @@ impl<W, A> Default for WriteGate<W, A> {
         WriteGate {
             role: MirrorRole::None,
             copies_back: false,
+            kept_by_leader: 0,
             last_id: ForwardId::default(),
             leadership: None,
             refused: Vec::new(),
@@ -122,20 +125,28 @@ impl<W, A: Copy> WriteGate<W, A> {
         self.copies_back = copies_back;
     }
 
-    /// Sets whether the disk of any replica is full. Followers delete only what their leader does.
+    /// Sets whether the disk of any replica is full.
     pub fn set_lacks_room(&mut self, leader_epoch: LeaderEpoch, lacks_room: bool) {
         if let Some(led) = self.led(leader_epoch) {
             led.lacks_room = lacks_room;
         }
     }
 
-    /// The first offset that a leader keeps for its reverse copy. The live cluster comes first, so a full disk ends that.
-    pub fn kept_from(&self) -> Offset {
-        let lacks_room = self.leadership.as_ref().is_some_and(|led| led.lacks_room);
-        match self.copies_back && !lacks_room {
-            true => self.shared_end(),
-            false => Offset::MAX,
-        }
+    /// Call this on a follower with each offset that its leader sends.
+    pub fn set_kept_by_leader(&mut self, offset: Offset) {
+        self.kept_by_leader = offset;
+    }
+
+    /// The first offset that this replica keeps for the reverse copy. `None` if there is no such copy. The live cluster
+    /// comes first, so nothing is kept while a disk is full.
+    pub fn kept_from(&self) -> Option<Offset> {
+        let is_copied_back = self.copies_back && matches!(self.role, MirrorRole::Promoted(_));
+        is_copied_back.then(
+            || match self.leadership.as_ref().is_some_and(|led| led.lacks_room) {
+                true => Offset::MAX,
+                false => self.shared_end().max(self.kept_by_leader),
+            },
+        )
     }
 
     /// Whether a transactional write had to wait for the promotion since the last call. Its client retries silently.
@@ -184,6 +195,7 @@ impl<W, A: Copy> WriteGate<W, A> {
         if self.led(epoch).is_some() {
             return;
         }
+        self.kept_by_leader = 0;
         let new = GateLeadership {
             epoch,
             queue: WriteQueue::new(rules),

@@ -11,6 +11,8 @@ use crate::role::RoleKind;
 pub struct Watermarks {
     pub high_watermark: Offset,
     pub log_start: Offset,
+    /// The first offset that a mirror's reverse copy needs unchanged. `None` if the partition has no reverse copy.
+    pub kept_from: Option<Offset>,
 }
 
 /// Where a read for a follower starts.
@@ -145,6 +147,7 @@ impl Replica {
         Watermarks {
             high_watermark: self.high_watermark(),
             log_start: self.log_position().start,
+            kept_from: None,
         }
     }
 }
@@ -203,7 +206,7 @@ mod tests {
         let (mut progress, at) = serving(5);
         let moved = Watermarks {
             high_watermark: 3,
-            log_start: 0,
+            ..Watermarks::default()
         };
         for (watermarks, is_sent) in [
             (Watermarks::default(), true),

@@ -235,18 +235,20 @@ fn a_transaction_that_waits_for_the_promotion_is_reported() {
 fn records_are_kept_until_they_are_copied_back_or_a_disk_is_full() {
     let mut gate = Bench::forwarding(&[]).gate;
     gate.set_copies_back(true);
-    assert_eq!(gate.kept_from(), Offset::MAX, "the source has all records");
+    assert_eq!(gate.kept_from(), None, "the source has all records");
     gate.set_role(MirrorRole::Promoted(10), EPOCH);
     gate.set_copied_back(EPOCH, 25);
-    assert_eq!(gate.kept_from(), 25);
+    assert_eq!(gate.kept_from(), Some(25));
     gate.set_lacks_room(EPOCH, true);
-    assert_eq!(gate.kept_from(), Offset::MAX);
+    assert_eq!(gate.kept_from(), Some(Offset::MAX));
     gate.close(EPOCH);
     assert_eq!(
         gate.kept_from(),
-        10,
+        Some(10),
         "the next leadership has not asked the source yet"
     );
+    gate.set_kept_by_leader(30);
+    assert_eq!(gate.kept_from(), Some(30));
     gate.set_copies_back(false);
-    assert_eq!(gate.kept_from(), Offset::MAX, "after a failover");
+    assert_eq!(gate.kept_from(), None, "after a failover");
 }

@@ -65,8 +65,12 @@ impl MirrorWrites {
         self.gate.role()
     }
 
-    pub(super) fn kept_from(&self) -> Offset {
+    pub(super) fn kept_from(&self) -> Option<Offset> {
         self.gate.kept_from()
+    }
+
+    pub(super) fn set_kept_by_leader(&mut self, offset: Offset) {
+        self.gate.set_kept_by_leader(offset);
     }
 
     pub(super) fn set_copies_back(&mut self, copies_back: bool) {
@@ -213,14 +217,16 @@ impl MirrorLog<'_> {
 
     /// See [`WriteGate::set_copied_back`].
     pub fn set_copied_back(&self, end: Offset) {
-        let mirror = &mut self.partition.inner.lock().mirror;
-        mirror.gate.set_copied_back(self.leader_epoch, end);
+        let mut inner = self.partition.inner.lock();
+        inner.mirror.gate.set_copied_back(self.leader_epoch, end);
+        inner.wake_followers(self.partition.log.remote());
     }
 
     /// See [`WriteGate::set_lacks_room`].
     pub fn set_lacks_room(&self, lacks_room: bool) {
-        let mirror = &mut self.partition.inner.lock().mirror;
-        mirror.gate.set_lacks_room(self.leader_epoch, lacks_room);
+        let mut inner = self.partition.inner.lock();
+        inner.mirror.gate.set_lacks_room(self.leader_epoch, lacks_room);
+        inner.wake_followers(self.partition.log.remote());
     }
 
     /// See [`WriteGate::take_refused_transaction`].

@@ -47,6 +47,7 @@ impl Inner {
     /// Call this after each step. Followers that may have the last copy of tiered records drop only deleted records.
     pub(super) fn wake_followers(&mut self, remote: &RemotePartition) {
         let mut watermarks = self.replica.watermarks();
+        watermarks.kept_from = self.mirror.kept_from();
         if self.unchecked_copies_start(remote).is_some() {
             watermarks.log_start = watermarks.log_start.min(remote.deleted_end());
         }

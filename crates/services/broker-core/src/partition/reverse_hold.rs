@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use strom_log::Log;
-use strom_replication::RoleKind;
 use strom_types::Offset;
 use tokio::time::{Instant, sleep};
 
@@ -19,6 +18,12 @@ impl ReverseHold<'_> {
     /// Call this before the partition can lead, and when the metadata changes.
     pub(crate) fn set_copies_back(self, copies_back: bool) {
         self.0.inner.lock().mirror.set_copies_back(copies_back);
+    }
+
+    /// Only the leader knows how far the reverse copy has come. A follower that compacted further would lack records as
+    /// the next leader.
+    pub(crate) fn follow_leader(self, kept_from: Offset) {
+        self.0.inner.lock().mirror.set_kept_by_leader(kept_from);
     }
 
     /// The first offset that must not be deleted. `Offset::MAX` if there is none.
@@ -53,11 +58,8 @@ impl Inner {
         self.replica.deletable_end().min(self.kept_from(log))
     }
 
-    /// Only the leader knows how far the reverse copy has come.
     fn kept_from(&self, log: &Log) -> Offset {
-        match self.replica.role() == RoleKind::Leader && !log.tiered().disk_is_full() {
-            true => self.mirror.kept_from(),
-            false => Offset::MAX,
-        }
+        let kept_from = self.mirror.kept_from().filter(|_| !log.tiered().disk_is_full());
+        kept_from.unwrap_or(Offset::MAX)
     }
 }

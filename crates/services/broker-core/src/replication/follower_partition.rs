@@ -130,6 +130,7 @@ impl FollowerPartition {
             leader_epoch: at.epoch.get(),
             high_watermark: watermarks.high_watermark,
             log_start_offset: watermarks.log_start,
+            kept_from: watermarks.kept_from,
             base_offset: at.next,
             length: u32::try_from(len).unwrap_or(u32::MAX),
             ..Default::default()

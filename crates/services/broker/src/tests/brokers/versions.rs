@@ -122,6 +122,8 @@ fn followers_of_the_first_release_count_what_the_leader_counts() {
             traceparent: "00-1-2-01".into(),
             // Only tiered topics have them, which the first release cannot follow.
             producers: Bytes::new(),
+            // The same holds for the topics of mirrors.
+            kept_from: None,
         }],
         refused: Some(ServiceError::default()),
         sent_bytes: 1 << 40,
