@@ -53,9 +53,17 @@ fn store_url(folder: &TempDir) -> String {
 
 /// A cluster that can connect to the source.
 async fn target(source: &Cluster, folder: &TempDir) -> Cluster {
+    target_with(source, folder, &[]).await
+}
+
+async fn target_with(source: &Cluster, folder: &TempDir, settings: &[(&str, &str)]) -> Cluster {
     let file = folder.path().join(format!("{MIRROR}.properties"));
     fs::write(file, format!("bootstrap.servers={}", source.bootstrap())).unwrap();
-    Cluster::builder()
+    let mut builder = Cluster::builder();
+    for (key, value) in settings {
+        builder = builder.setting(key, value);
+    }
+    builder
         .wiring(Wiring::Grpc)
         .brokers(3)
         .setting("default.replication.factor", "3")

@@ -1,6 +1,7 @@
 //! What a promotion waits for, and a reverse copy whose source refuses a batch.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use strom_cluster::codes::*;
 use strom_cluster::raw::RawClient;
@@ -10,8 +11,8 @@ use strom_testkit::Cluster;
 use tempfile::TempDir;
 
 use super::{
-    COPYING, DIVERGED, MIRROR, PROMOTE, PROMOTED, REVERT, TOPIC, alter, forwarding_target, partitions, read,
-    source, switch, write,
+    COPYING, CREATE, DIVERGED, MIRROR, PROMOTE, PROMOTED, REVERT, TOPIC, alter, alter_with,
+    forwarding_target, partitions, read, source, switch, target_with, wait_copied, write,
 };
 
 const PROMOTE_WHEN_QUIET: i8 = 10;
@@ -122,4 +123,77 @@ async fn records_are_deleted_only_after_they_are_copied_back() {
     assert_eq!(read(&source).await[0], [(0, "value".to_owned())]);
     switch(&target, REVERT, COPYING).await;
     assert_eq!(write(&target, of_producer(1)).await, 1);
+}
+
+fn paths_in(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).collect()
+}
+
+/// Waits until the segments of each broker hold exactly the `expected` ones of these `values`.
+async fn wait_stored(cluster: &Cluster, values: &[&str], expected: &[&str]) {
+    let has_expected = |broker: u16| {
+        let mut dirs = paths_in(&cluster.log_dir(broker, 0));
+        dirs.retain(|dir| dir.extension().is_none_or(|end| end != "deleted"));
+        let mut text = String::new();
+        for file in dirs.iter().flat_map(|dir| paths_in(dir)) {
+            if file.extension().is_some_and(|end| end == "log") {
+                // Compaction may have removed the file meanwhile.
+                text.push_str(&String::from_utf8_lossy(&fs::read(file).unwrap_or_default()));
+            }
+        }
+        values
+            .iter()
+            .all(|value| text.contains(*value) == expected.contains(value))
+    };
+    let check = || std::future::ready((0..3).all(has_expected).then_some(()));
+    until(&format!("all replicas have {expected:?}"), check).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_compact_records_only_after_they_are_copied_back() {
+    // All have the same key, and each one fills a segment.
+    let values = ["<first>", "<copied>", "<held>", "<newer>", "<active>"];
+    let large = |value: &str| batch(&[&format!("{value}{}", " ".repeat(600_000))]);
+    let (folder, source) = (TempDir::new().unwrap(), source().await);
+    for value in &values[..2] {
+        write(&source, large(value)).await;
+    }
+    let settings = [
+        ("log.cleaner.backoff.ms", "50"),
+        ("log.cleaner.min.cleanable.ratio", "0"),
+        ("log.segment.bytes", "1048576"),
+        ("strom.log.wal.bytes", "0"),
+    ];
+    let mut target = target_with(&source, &folder, &settings).await;
+    target.allow_log("mirror");
+    target.allow_log("copied");
+    assert_eq!(alter_with(&target, CREATE, true).await, NONE);
+    wait_copied(&source, &target).await;
+    switch(&target, PROMOTE, PROMOTED).await;
+    let file = folder.path().join(format!("{MIRROR}.properties"));
+    let connection = fs::read(&file).unwrap();
+    fs::remove_file(&file).unwrap();
+    wait_detail(&target, "cannot read").await;
+    for value in &values[2..] {
+        write(&target, large(value)).await;
+    }
+    wait_stored(&target, &values, &values).await;
+
+    // The pass that removes the first record sees all later ones.
+    let mut new = RawClient::connect(&target.bootstrap()).await;
+    assert_eq!(
+        alter_config(&mut new, (TOPIC_RESOURCE, TOPIC), "cleanup.policy", "compact").await,
+        NONE
+    );
+    wait_stored(&target, &values, &values[1..]).await;
+
+    fs::write(&file, connection).unwrap();
+    wait_stored(&target, &values, &values[3..]).await;
+    until("the source has all records", || async {
+        let [records, _] = read(&source).await;
+        let copied = records.iter().map(|(_, value)| value.trim_end());
+        copied.eq(values).then_some(())
+    })
+    .await;
 }
