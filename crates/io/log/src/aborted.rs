@@ -151,7 +151,11 @@ pub(crate) fn count_before(file: &dyn StorageFile, count: usize, offset: Offset)
     Ok(low)
 }
 
-fn read_entries(file: &dyn StorageFile, at: usize, count: usize) -> io::Result<Vec<AbortedTransaction>> {
+pub(crate) fn read_entries(
+    file: &dyn StorageFile,
+    at: usize,
+    count: usize,
+) -> io::Result<Vec<AbortedTransaction>> {
     let bytes = file.read_at((at * ENTRY_LEN) as u64, count * ENTRY_LEN)?;
     let mut rest = bytes.as_slice();
     let entries: Option<Vec<_>> = (0..count).map(|_| decode_entry(&mut rest)).collect();
@@ -168,6 +172,14 @@ pub(crate) fn encode(entries: &[AbortedTransaction]) -> Vec<u8> {
         out.put_i64(entry.last_stable_offset);
     }
     out
+}
+
+/// 0 without entries. Otherwise its highest bit is set, so that it never equals a number of entries.
+pub(crate) fn checksum(entries: &[AbortedTransaction]) -> u32 {
+    match entries {
+        [] => 0,
+        _ => crc32c::crc32c(&encode(entries)) | (1 << 31),
+    }
 }
 
 fn decode_entry(bytes: &mut &[u8]) -> Option<AbortedTransaction> {

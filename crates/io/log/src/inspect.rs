@@ -88,7 +88,7 @@ pub fn open(path: &Path) -> Result<Option<Contents>, Fault> {
         let log_bytes = read_seal(path)?.log_bytes;
         Contents::Seal { log_bytes }
     } else if base("snapshot").is_some() {
-        let (producers, _) = decode_snapshot(&read(path)?)
+        let producers = decode_snapshot(&read(path)?)
             .ok_or_else(|| Fault::new(path, 0, "not a producer snapshot, or damaged"))?;
         Contents::Producers(producers.states())
     } else if name == EPOCH_FILE {

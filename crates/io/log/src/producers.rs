@@ -14,7 +14,10 @@ use strom_types::{Offset, ProducerEpoch, ProducerId, WallMs};
 
 pub(crate) use check::Verdict;
 pub use check::{NewTransaction, ProducerError};
-pub(crate) use snapshot::{decode as decode_snapshot, encode as encode_snapshot};
+pub(crate) use snapshot::{
+    decode as decode_snapshot, decode_for as decode_snapshot_for, encode as encode_snapshot,
+    encode_for as encode_snapshot_for,
+};
 use transactions::Transactions;
 
 /// Number of batches remembered per producer: the limit of Kafka's `max.in.flight.requests.per.connection` for

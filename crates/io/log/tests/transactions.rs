@@ -254,3 +254,35 @@ fn a_producer_with_an_open_transaction_appends_nothing_else() {
         assert_eq!(put(&log, fill_batch(of_coordinator.clone(), 1, 10, 1_000, 1)), at);
     }
 }
+
+#[test]
+fn producers_and_aborted_transactions_never_come_from_the_files_of_another_log() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    // Both logs have snapshots at the same offsets, and as many aborted transactions.
+    for (n, producer) in [(0, 1), (1, 2)] {
+        let log = dir.log(id(n), "t", LogConfig::default()).unwrap();
+        put(&log, data(producer, 0, &[1]));
+        put(&log, marker(producer, MarkerKind::Abort));
+        put(&log, batch(100, 900, 1_000, 1));
+    }
+    write_and_flush(&dir);
+    dir.close(BrokerEpoch(1)).unwrap();
+    let state = |disk: &FaultStorage| {
+        let (_dir, log) = opened(disk);
+        let producers = log.producer_states().unwrap().into_iter();
+        let producers = Vec::from_iter(producers.map(|state| state.producer_id));
+        (producers, log.aborted_transactions(0, 102).unwrap())
+    };
+    let intact = state(&disk.after_kill());
+    assert_eq!((&intact.0[..], intact.1.len()), (&[ProducerId(1)][..], 1));
+    let names = [format!("{:020}.txnindex", 0), format!("{:020}.snapshot", 102)];
+    for replaced in [&names[..1], &names[1..], &names[..]] {
+        let disk = disk.after_kill();
+        for name in replaced {
+            let [own, other] = [0, 1].map(|n| root().join(id(n).to_string()).join(name));
+            disk.rename(&other, &own).unwrap();
+        }
+        assert_eq!(state(&disk), intact, "{replaced:?}");
+    }
+}

@@ -120,7 +120,7 @@ fn producers_before(
     let (mut from, mut producers) = (0, Producers::default());
     for source in sources.iter().rev().filter(|source| source.base <= base) {
         let snapshot = pass.log.tiered().producer_snapshot(source.base)?;
-        if let Some((found, _)) = snapshot.and_then(|bytes| decode_snapshot(&bytes)) {
+        if let Some(found) = snapshot.and_then(|bytes| decode_snapshot(&bytes)) {
             (from, producers) = (source.base, found);
             break;
         }

@@ -7,9 +7,10 @@ use strom_types::Offset;
 
 use super::epoch_file::StagedEpochFile;
 use super::{Log, LogFiles, LogState, Phase};
+use crate::aborted;
 use crate::error::LogError;
 use crate::format::log_checkpoint::CheckpointEntry;
-use crate::producers::encode_snapshot;
+use crate::producers::encode_snapshot_for;
 use crate::segment::snapshot_path;
 use crate::storage::replace_file;
 
@@ -144,7 +145,7 @@ impl Checkpointer<'_> {
     /// Takes a snapshot at the log's end if enough was appended since the last one. It is encoded from a copy, without
     /// holding the lock.
     fn due_snapshot(&self, closing: bool) -> Option<Snapshot> {
-        let (mut snapshot, producers, aborted) = {
+        let (mut snapshot, producers, entries) = {
             let state = self.log.state.lock();
             let least = if closing {
                 SNAPSHOT_CLOSING_BYTES
@@ -162,10 +163,17 @@ impl Checkpointer<'_> {
                 covers_bytes: state.snapshots.bytes_since,
                 encoded: Vec::new(),
             };
-            let aborted = state.segments.last().map_or(0, |active| active.aborted.len());
-            (snapshot, state.producers.clone(), aborted)
+            let entries = state
+                .segments
+                .last()
+                .and_then(|active| active.aborted.in_memory());
+            (
+                snapshot,
+                state.producers.clone(),
+                entries.unwrap_or_default().to_vec(),
+            )
         };
-        snapshot.encoded = encode_snapshot(&producers, aborted);
+        snapshot.encoded = encode_snapshot_for(self.log.files.id, &producers, aborted::checksum(&entries));
         Some(snapshot)
     }
 

@@ -24,7 +24,7 @@ use crate::format::leader_epoch_checkpoint::{
 };
 use crate::format::log_checkpoint::CheckpointEntry;
 use crate::partition_dirs::check_owner;
-use crate::producers::encode_snapshot;
+use crate::producers::encode_snapshot_for;
 use crate::segment::{LogPosition, Segment, SegmentFile, offset_of_name, snapshot_path};
 use crate::storage::read_file;
 use crate::trash::destruction::destroy_file;
@@ -220,7 +220,7 @@ impl LogLoader<'_> {
                 continue;
             }
             state.snapshots.offsets.retain(|snapshot| *snapshot != base);
-            let encoded = encode_snapshot(&state.producers, 0);
+            let encoded = encode_snapshot_for(self.files.id, &state.producers, 0);
             state.snapshots.unwritten.insert(base, encoded);
             if let Err(error) = self.files.write_recovered_snapshot(state, base) {
                 tracing::warn!(partition = %self.files.id, %error, "cannot write a producer snapshot");

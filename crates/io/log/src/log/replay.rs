@@ -10,7 +10,7 @@ use super::append_as_leader::marker_of;
 use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use super::{LogFiles, LogState};
 use crate::error::LogError;
-use crate::producers::{Producers, decode_snapshot};
+use crate::producers::{Producers, decode_snapshot_for};
 use crate::segment::{Segment, snapshot_path};
 use crate::storage::{StorageFile, read_file};
 
@@ -252,9 +252,12 @@ impl Replay<'_> {
             let offset = state.latest_snapshot_at_most(upto)?;
             let path = snapshot_path(&self.files.path, offset);
             let bytes = read_file(&*self.files.dir.storage, &path, SNAPSHOT_BYTES_MAX);
-            let snapshot = bytes.ok().flatten().and_then(|bytes| decode_snapshot(&bytes));
+            let snapshot = bytes
+                .ok()
+                .flatten()
+                .and_then(|bytes| decode_snapshot_for(self.files.id, &bytes));
             if let Some((producers, aborted)) = snapshot
-                && self.files.aborted_before(state, offset) == Some(aborted)
+                && self.files.has_aborted_before(state, offset, aborted)
             {
                 return Some((offset, producers));
             }

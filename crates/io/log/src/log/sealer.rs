@@ -7,7 +7,7 @@ use strom_types::Offset;
 use super::Log;
 use crate::aborted;
 use crate::error::LogError;
-use crate::producers::encode_snapshot;
+use crate::producers::encode_snapshot_for;
 use crate::segment::{NewestTimestamp, Seal, SegmentFile, snapshot_path};
 use crate::storage::{free_preallocation, replace_file, resize, write_all_at};
 
@@ -48,7 +48,7 @@ impl SegmentSealer<'_> {
         replace_file(
             &*self.log.files.dir.storage,
             &snapshot_path(&self.log.files.path, segment_base),
-            &encode_snapshot(&producers, 0),
+            &encode_snapshot_for(self.log.files.id, &producers, 0),
             false,
         )
         .map_err(|error| self.log.files.io_error("write snapshot of", segment_base, error))?;

@@ -7,13 +7,17 @@ use super::checkpoint::SNAPSHOT_EVERY_BYTES;
 use super::replay::SNAPSHOT_BYTES_MAX;
 use super::{Log, LogState, Phase};
 use crate::error::LogError;
-use crate::producers::{Producers, decode_snapshot, encode_snapshot};
+use crate::producers::{
+    Producers, decode_snapshot, decode_snapshot_for, encode_snapshot, encode_snapshot_for,
+};
 use crate::retention::{Retention, new_log_start};
 use crate::segment::snapshot_path;
 use crate::storage::{read_file, replace_file};
 
 /// A segment is replayed in this many steps, so that appends do not wait for all of it.
 const REPLAY_STEPS: Offset = 256;
+/// Tells the receiver that there are producers, but that they are unknown.
+const DAMAGED_SNAPSHOT: &[u8] = b"damaged";
 
 /// The log as tiered storage sees it at one moment.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,7 +56,7 @@ impl Log {
 /// Where the oldest transaction begins that is open in the [producer snapshot](TieredLog::producer_snapshot) of this
 /// offset, or `offset` if none is open. `None` if the snapshot is damaged.
 pub fn snapshot_stable_offset(snapshot: &[u8], offset: Offset) -> Option<Offset> {
-    let (producers, _) = decode_snapshot(snapshot)?;
+    let producers = decode_snapshot(snapshot)?;
     Some(producers.first_unstable(offset).unwrap_or(offset))
 }
 
@@ -115,15 +119,21 @@ impl TieredLog<'_> {
         if let Some((_, producers)) = state.rolls.iter().find(|(base, _)| *base == offset) {
             let producers = producers.clone();
             drop(state);
-            return Ok(Some(encode_snapshot(&producers, 0)));
+            return Ok(Some(encode_snapshot(&producers)));
         }
-        if !state.snapshots.offsets.contains(&offset) {
-            return Ok(state.snapshots.unwritten.get(&offset).cloned());
-        }
+        let has_file = state.snapshots.offsets.contains(&offset);
+        let unwritten = state.snapshots.unwritten.get(&offset).cloned();
         drop(state);
-        let path = snapshot_path(&self.log.files.path, offset);
-        read_file(&*self.log.files.dir.storage, &path, SNAPSHOT_BYTES_MAX)
-            .map_err(|error| LogError::io("read", &path, error))
+        let (files, path) = (&self.log.files, snapshot_path(&self.log.files.path, offset));
+        let stored = match has_file {
+            true => read_file(&*files.dir.storage, &path, SNAPSHOT_BYTES_MAX)
+                .map_err(|error| LogError::io("read", &path, error))?,
+            false => unwritten,
+        };
+        Ok(stored.map(|bytes| match decode_snapshot_for(files.id, &bytes) {
+            Some((producers, _)) => encode_snapshot(&producers),
+            None => DAMAGED_SNAPSHOT.to_vec(),
+        }))
     }
 
     /// The same for the log start, which may be within a segment after DeleteRecords. The deleted batches of that segment
@@ -141,7 +151,7 @@ impl TieredLog<'_> {
         }
         let snapshot = self.producer_snapshot(base)?;
         let mut producers = match snapshot.as_deref().map(decode_snapshot) {
-            Some(Some((producers, _))) => producers,
+            Some(Some(producers)) => producers,
             // The follower must notice the damage.
             Some(None) => return Ok(snapshot),
             None => Producers::default(),
@@ -162,27 +172,30 @@ impl TieredLog<'_> {
             })?;
             from = to;
         }
-        Ok(Some(encode_snapshot(&producers, 0)))
+        Ok(Some(encode_snapshot(&producers)))
     }
 
     /// Takes over the state of all producers from a file that [`producer_snapshot`](Self::producer_snapshot) has returned
     /// for this offset. The log must be empty. Returns `false` if it is not, or if the file is damaged. Writes and syncs
     /// a file.
     pub fn adopt_producers(&self, snapshot: &[u8]) -> Result<bool, LogError> {
-        self.adopt(decode_snapshot(snapshot).map(|(producers, _)| producers))
+        self.adopt(decode_snapshot(snapshot))
     }
 
     /// The same without open transactions, for the end of an uploaded segment. Its transactions had ended before the
     /// upload, but an unclean leader election may have lost their markers.
     pub fn adopt_uploaded_producers(&self, snapshot: &[u8]) -> Result<bool, LogError> {
-        self.adopt(decode_snapshot(snapshot).map(|(producers, _)| producers.without_transactions()))
+        self.adopt(decode_snapshot(snapshot).map(|producers| producers.without_transactions()))
     }
 
     fn adopt(&self, producers: Option<Producers>) -> Result<bool, LogError> {
         let Some(producers) = producers else {
             return Ok(false);
         };
-        let (files, encoded) = (&self.log.files, encode_snapshot(&producers, 0));
+        let (files, encoded) = (
+            &self.log.files,
+            encode_snapshot_for(self.log.files.id, &producers, 0),
+        );
         drop(self.log.opened()?);
         // No truncation can interfere.
         let _io = self.log.io.lock();

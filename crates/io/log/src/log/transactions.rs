@@ -150,6 +150,24 @@ impl LogFiles {
         aborted::count_before(&*file, segment.aborted.len(), offset).ok()
     }
 
+    /// Whether these transactions are those for which a snapshot at `offset` has `recorded` a checksum. Releases before 0.5
+    /// have recorded their number.
+    pub(super) fn has_aborted_before(&self, state: &LogState, offset: Offset, recorded: u32) -> bool {
+        let Some(count) = self.aborted_before(state, offset) else {
+            return false;
+        };
+        let segment = state.segment_at(offset).and_then(|at| state.segments.get(at));
+        let checksum = |segment: &Segment| match segment.aborted.in_memory() {
+            Some(entries) => entries.get(..count).map(aborted::checksum),
+            None => {
+                let path = SegmentFile::TxnIndex.path(&self.path, segment.base_offset);
+                let file = self.dir.storage.open(&path, false).ok()?;
+                Some(aborted::checksum(&aborted::read_entries(&*file, 0, count).ok()?))
+            }
+        };
+        u32::try_from(count) == Ok(recorded) || segment.and_then(checksum) == Some(recorded)
+    }
+
     /// Loads the index of a complete segment that takes appends again. Entries that cannot be read are found by the
     /// replay that follows.
     pub(super) fn reload_aborted(&self, state: &mut LogState, base: Offset) {

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut};
 use imbl::OrdMap;
 use smallvec::SmallVec;
-use strom_types::{ProducerEpoch, ProducerId};
+use strom_types::{Offset, ProducerEpoch, ProducerId, TopicIdPartition};
 
 use super::{BATCHES_MAX, BatchMeta, Producer, Producers};
+use crate::format::leader_epoch_checkpoint::LeaderEpochCheckpoint;
 
 /// Kafka's own snapshots have version 1. This layout is Strom's.
 const VERSION: u16 = 100;
-/// Like [`VERSION`], followed by the transactions whose markers may still be lost. Older versions ignore such a
-/// snapshot.
+/// Like [`VERSION`], followed by the transactions whose markers may still be lost. Strom 0.1 ignores such a snapshot.
 const VERSION_WITH_UNREPLICATED: u16 = 101;
 const HEAD_LEN: usize = 2 + 4 + 4 + 4;
 /// Producer id, epoch, update time, coordinator epoch, transaction start, number of batches.
@@ -21,11 +21,25 @@ const BATCH_LEN: usize = 4 + 4 + 8 + 4 + 8;
 /// First offset of a transaction, and offset of its marker.
 const UNREPLICATED_LEN: usize = 8 + 8;
 
-/// `aborted` is the number of aborted transactions in the segment that end before the snapshot. It is used to check the
-/// segment's index.
-pub(crate) fn encode(producers: &Producers, aborted: usize) -> Vec<u8> {
+/// Names the partition of a file. Releases before 0.5 take it for a transaction that is replicated, and drop it.
+fn owner_entry(id: TopicIdPartition) -> (Offset, Offset) {
+    (-1 - i64::from(LeaderEpochCheckpoint::owner_of(id)), -1)
+}
+
+/// For other replicas and the object store, at the start of a segment. A restore may give it to another partition.
+pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
+    encode_with(None, producers, 0)
+}
+
+/// For a file of this partition. `aborted` is the [checksum](crate::aborted::checksum) of the aborted transactions in the
+/// segment that end before the snapshot.
+pub(crate) fn encode_for(id: TopicIdPartition, producers: &Producers, aborted: u32) -> Vec<u8> {
+    encode_with(Some(owner_entry(id)), producers, aborted)
+}
+
+fn encode_with(owner: Option<(Offset, Offset)>, producers: &Producers, aborted: u32) -> Vec<u8> {
     let mut body = Vec::with_capacity(HEAD_LEN + producers.entries.len() * (ENTRY_LEN_MIN + BATCH_LEN));
-    body.put_u32(u32::try_from(aborted).unwrap_or(u32::MAX));
+    body.put_u32(aborted);
     body.put_u32(u32::try_from(producers.entries.len()).unwrap_or(u32::MAX));
     for (id, producer) in &producers.entries {
         body.put_i64(id.get());
@@ -42,7 +56,7 @@ pub(crate) fn encode(producers: &Producers, aborted: usize) -> Vec<u8> {
             body.put_i64(meta.timestamp);
         }
     }
-    let unreplicated = producers.transactions.unreplicated();
+    let unreplicated = Vec::from_iter(owner.into_iter().chain(producers.transactions.unreplicated()));
     let version = match unreplicated.len() {
         0 => VERSION,
         _ => VERSION_WITH_UNREPLICATED,
@@ -59,14 +73,23 @@ pub(crate) fn encode(producers: &Producers, aborted: usize) -> Vec<u8> {
 }
 
 /// `None` unless the version, the CRC and every length are valid.
-pub(crate) fn decode(mut bytes: &[u8]) -> Option<(Producers, usize)> {
+pub(crate) fn decode(bytes: &[u8]) -> Option<Producers> {
+    decode_with(None, bytes).map(|(producers, _)| producers)
+}
+
+/// Also `None` for the file of another partition. With its sequences, new batches could pass for duplicates.
+pub(crate) fn decode_for(id: TopicIdPartition, bytes: &[u8]) -> Option<(Producers, u32)> {
+    decode_with(Some(owner_entry(id)), bytes)
+}
+
+fn decode_with(owner: Option<(Offset, Offset)>, mut bytes: &[u8]) -> Option<(Producers, u32)> {
     let version = bytes.try_get_u16().ok()?;
     let crc = bytes.try_get_u32().ok()?;
     let has_unreplicated = version == VERSION_WITH_UNREPLICATED;
     if !(version == VERSION || has_unreplicated) || crc != crc32c::crc32c(bytes) {
         return None;
     }
-    let aborted = usize::try_from(bytes.try_get_u32().ok()?).ok()?;
+    let aborted = bytes.try_get_u32().ok()?;
     let count = usize::try_from(bytes.try_get_u32().ok()?).ok()?;
     if count > bytes.len() / ENTRY_LEN_MIN {
         return None;
@@ -78,7 +101,12 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Option<(Producers, usize)> {
     }
     let mut unreplicated = Vec::new();
     while has_unreplicated && bytes.len() >= UNREPLICATED_LEN {
-        unreplicated.push((bytes.try_get_i64().ok()?, bytes.try_get_i64().ok()?));
+        let entry @ (first, _) = (bytes.try_get_i64().ok()?, bytes.try_get_i64().ok()?);
+        if first >= 0 {
+            unreplicated.push(entry);
+        } else if owner.is_some_and(|owner| owner != entry) {
+            return None;
+        }
     }
     bytes
         .is_empty()

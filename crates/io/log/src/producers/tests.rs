@@ -80,9 +80,7 @@ fn idempotence() {
             *want,
             "step {i}: {batch:?}"
         );
-        producers = decode_snapshot(&encode_snapshot(&producers, 3))
-            .unwrap_or_default()
-            .0;
+        producers = decode_snapshot(&encode_snapshot(&producers)).unwrap_or_default();
     }
 }
 
@@ -164,9 +162,7 @@ fn transactions() {
         Err(ErrorCode::TransactionCoordinatorFenced)
     );
     // The open transaction survives expiry and snapshots.
-    let kept = decode_snapshot(&encode_snapshot(&producers, 3))
-        .unwrap_or_default()
-        .0;
+    let kept = decode_snapshot(&encode_snapshot(&producers)).unwrap_or_default();
     assert_eq!(
         kept.states()
             .iter()
@@ -232,7 +228,7 @@ fn a_marker_says_nothing_about_the_sequence_of_its_epoch() {
 fn damaged_snapshots_are_refused() {
     let mut producers = Producers::default();
     producers.apply(&header(7, 0, 0, 1, 0), None, 1_000);
-    let bytes = encode_snapshot(&producers, 0);
+    let bytes = encode_snapshot(&producers);
     for at in 0..bytes.len() {
         assert_eq!(decode_snapshot(&bytes[..at]), None, "cut at {at}");
         let mut changed = bytes.clone();

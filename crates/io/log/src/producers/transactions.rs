@@ -61,7 +61,7 @@ impl Transactions {
     }
 
     /// First offsets and markers' offsets.
-    pub(super) fn unreplicated(&self) -> impl ExactSizeIterator<Item = (Offset, Offset)> + '_ {
+    pub(super) fn unreplicated(&self) -> impl Iterator<Item = (Offset, Offset)> + '_ {
         self.unreplicated.iter().map(|(first, marker)| (*first, *marker))
     }
 
