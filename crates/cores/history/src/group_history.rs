@@ -85,7 +85,9 @@ impl GroupHistory {
 impl GroupRecord {
     fn record(&mut self, now: Mono, sample: GroupSample) {
         self.rebalances.retain(|(at, _)| now.ms_since(*at) < WINDOW_MS);
-        if sample.epoch != self.epoch {
+        // The epoch of a share group also changes when its offsets are set, which a mirror does regularly.
+        let is_unused = sample.is_share_group && self.members == 0 && sample.members == 0;
+        if sample.epoch != self.epoch && !is_unused {
             self.rebalances.push_back((now, self.members));
         }
         // The time without consumers is not how long they usually take.

@@ -95,6 +95,11 @@ fn rebalances_are_counted_with_their_net_change() {
     );
     let flapping = |second| sample((1 + small(second) % 2).into(), small(second).into(), None, 0);
     assert_eq!(counts(after(10, flapping)), (5, 1));
+    let mirrored = |second| GroupSample {
+        is_share_group: true,
+        ..sample(0, small(second).into(), None, 0)
+    };
+    assert_eq!(counts(after(10, mirrored)), (0, 0));
 }
 
 #[test]

@@ -78,7 +78,7 @@ async fn groups_are_named_by_type() {
     let texts = [
         "1 share group, with start offsets and group configs: jobs",
         "1 connect group",
-        "follow one that is not acknowledged: jobs",
+        "only if the mirror's user has ClusterAction: jobs",
         "before you start them here: manual",
         "these share groups cannot start here: jobs",
         "share.delivery.count.limit must be less",

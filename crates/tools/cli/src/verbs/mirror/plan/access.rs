@@ -80,8 +80,8 @@ async fn advise_on_transactions(source: &SourceCluster, advice: &mut Advice) {
     match source.transactions().await {
         Ok(listed) => {
             let ids: BTreeSet<String> = listed.into_iter().map(|one| one.transactional_id).collect();
-            let text = "stop these transactional producers, promote their topics, and start them here";
-            advice.task(text, &Vec::from_iter(ids));
+            let text = "these transactional producers must stop for their move, because their topics must be promoted first";
+            advice.note(text, &Vec::from_iter(ids));
         }
         Err(error) => advice.unread("the transactional ids", &error),
     }

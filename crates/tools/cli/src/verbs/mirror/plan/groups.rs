@@ -88,7 +88,9 @@ pub(super) async fn plan(
     }
     let connection = source.client.any(source.client.deadline()).await?;
     let text = match connection.served().choose(ApiKey::DescribeShareGroupOffsets) {
-        Some(_) => "share groups get acknowledged records again if these follow one that is not acknowledged",
+        Some(_) => {
+            "these share groups keep their acknowledgements only if the mirror's user has ClusterAction"
+        }
         None => {
             "the source lacks DescribeShareGroupOffsets, so these share groups begin at share.auto.offset.reset"
         }
