@@ -169,15 +169,23 @@ pub fn read_partition(bootstrap: &str, topic: &str, partition: i32) -> Vec<Consu
         .set("fetch.wait.max.ms", "50")
         .set("check.crcs", "true");
     let consumer: BaseConsumer = config.create().expect("a consumer");
-    let (_, end) = consumer
-        .fetch_watermarks(topic, partition, PATIENCE)
-        .expect("the partition's end");
+    let deadline = std::time::Instant::now() + PATIENCE;
+    // librdkafka does not repeat this request after a leader change.
+    let end = loop {
+        match consumer.fetch_watermarks(topic, partition, PATIENCE) {
+            Ok((_, end)) => break end,
+            Err(error) => assert!(
+                std::time::Instant::now() < deadline,
+                "the partition's end: {error}"
+            ),
+        }
+        consumer.poll(Duration::from_millis(100));
+    };
     let mut list = TopicPartitionList::new();
     list.add_partition_offset(topic, partition, Offset::Beginning)
         .expect("a partition");
     consumer.assign(&list).expect("an assignment");
     let mut read: Vec<ConsumedRecord> = Vec::new();
-    let deadline = std::time::Instant::now() + PATIENCE;
     while read.last().map_or(0, |last| last.offset + 1) < end {
         assert!(
             std::time::Instant::now() < deadline,

@@ -16,7 +16,7 @@ use crate::storage::{read_file, replace_file};
 
 /// A segment is replayed in this many steps, so that appends do not wait for all of it.
 const REPLAY_STEPS: Offset = 256;
-/// Tells the receiver that there are producers, but that they are unknown.
+/// Shows the receiver that there are producers, but that they are unknown.
 const DAMAGED_SNAPSHOT: &[u8] = b"damaged";
 
 /// The log as tiered storage sees it at one moment.

@@ -8,7 +8,6 @@ use smallvec::SmallVec;
 use strom_types::{Offset, ProducerEpoch, ProducerId, TopicIdPartition};
 
 use super::{BATCHES_MAX, BatchMeta, Producer, Producers};
-use crate::format::leader_epoch_checkpoint::LeaderEpochCheckpoint;
 
 /// Kafka's own snapshots have version 1. This layout is Strom's.
 const VERSION: u16 = 100;
@@ -23,7 +22,7 @@ const UNREPLICATED_LEN: usize = 8 + 8;
 
 /// Names the partition of a file. Releases before 0.5 take it for a transaction that is replicated, and drop it.
 fn owner_entry(id: TopicIdPartition) -> (Offset, Offset) {
-    (-1 - i64::from(LeaderEpochCheckpoint::owner_of(id)), -1)
+    (-1 - i64::from(crc32c::crc32c(id.to_string().as_bytes())), -1)
 }
 
 /// For other replicas and the object store, at the start of a segment. A restore may give it to another partition.

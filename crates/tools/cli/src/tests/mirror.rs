@@ -129,6 +129,7 @@ async fn a_standby_is_requested_only_from_servers_that_know_it() {
         let log = Arc::clone(&actions);
         let broker = FakeBroker::start(move |call| match call.key {
             ApiKey::ApiVersions => call.reply(&versions_up_to(level)),
+            ApiKey::DescribeSchemaRegistry => call.reply(&DescribeSchemaRegistryResponse::default()),
             ApiKey::AlterMirror => {
                 log.lock().unwrap().push(call.read::<AlterMirrorRequest>().action);
                 call.reply(&AlterMirrorResponse::default())
