@@ -130,6 +130,7 @@ async fn metrics(State(admin): State<Admin>, headers: HeaderMap) -> Response {
 async fn status(State(admin): State<Admin>) -> Response {
     let reasons = |result: Result<(), Vec<String>>| serde_json::json!(result.err().unwrap_or_default());
     let body = serde_json::json!({
+        "process_id": admin.probes.process_id(),
         "live": admin.probes.live().is_ok(),
         "ready": admin.probes.ready().is_ok(),
         "started": admin.probes.started().is_ok(),

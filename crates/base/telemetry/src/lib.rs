@@ -13,7 +13,7 @@ pub use admin::{Admin, GatewayReports, Report};
 pub use collector::Collector;
 pub use metrics::{
     BuildInfo, CertificateExpiries, DiskTraffic, GrowthRate, IdleShare, MetricRow, MetricValue, Metrics,
-    SeriesWriter,
+    ProcessUsage, SeriesWriter,
 };
 pub use metrics_exporter::MetricsExporter;
 pub use past_traces::{PastSpan, PastTraces};

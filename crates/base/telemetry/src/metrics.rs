@@ -16,7 +16,7 @@ use strom_locks::Mutex;
 use strom_tasks::Clock;
 
 pub use certificates::CertificateExpiries;
-pub use process::{BuildInfo, DiskTraffic};
+pub use process::{BuildInfo, DiskTraffic, ProcessUsage};
 pub use rates::{GrowthRate, IdleShare};
 pub use series::{MetricRow, MetricValue, SeriesWriter};
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use strom_locks::Mutex;
-use strom_tasks::{Clock, OnFailure, Shutdown, TaskGroup};
+use strom_tasks::{Clock, OnFailure, Shutdown, TaskGroup, random_id};
 use strom_types::Mono;
 
 /// Components report their state here, and the admin server reads it. Cheap to clone.
@@ -16,6 +16,7 @@ pub struct Probes(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     clock: Clock,
+    process_id: String,
     started: AtomicBool,
     components: Mutex<BTreeMap<&'static str, Readiness>>,
     liveness_probes: Mutex<Vec<LivenessProbe>>,
@@ -58,10 +59,16 @@ impl Probes {
     pub fn new(clock: Clock) -> Self {
         Probes(Arc::new(Inner {
             clock,
+            process_id: random_id().to_string(),
             started: AtomicBool::new(false),
             components: Mutex::default(),
             liveness_probes: Mutex::default(),
         }))
+    }
+
+    /// Different for each start. With it, tools recognize the reports and the admin port of one process.
+    pub fn process_id(&self) -> &str {
+        &self.0.process_id
     }
 
     /// Reports that the process has started: recovery is done and the listeners are open.

@@ -1,16 +1,19 @@
 //! Reports the status of a broker or a gateway to the active controller.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
 use strom_metadata::HEALTH_LEVEL;
 use strom_proto::v1;
+use strom_proto::v1::node_problem::Kind;
 use strom_settings::machine_name;
 use strom_tasks::{Clock, Shutdown, random_id};
-use strom_telemetry::CertificateExpiries;
+use strom_telemetry::{CertificateExpiries, Probes, ProcessUsage};
 use strom_types::Mono;
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::WatchStream;
 use tracing::debug;
@@ -19,6 +22,7 @@ use crate::controller::classify;
 use crate::{ControllerClient, MetadataCache};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+const USAGE_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The last report must not delay the shutdown.
 const LAST_REPORT_MAX: Duration = Duration::from_millis(200);
@@ -27,6 +31,7 @@ pub struct StatusReporter {
     controller: ControllerClient,
     metadata: MetadataCache,
     certificates: CertificateExpiries,
+    probes: Probes,
     clock: Clock,
     started: Mono,
 }
@@ -36,6 +41,7 @@ impl StatusReporter {
         controller: ControllerClient,
         metadata: MetadataCache,
         certificates: CertificateExpiries,
+        probes: Probes,
         clock: Clock,
     ) -> Self {
         StatusReporter {
@@ -43,6 +49,7 @@ impl StatusReporter {
             controller,
             metadata,
             certificates,
+            probes,
             clock,
         }
     }
@@ -51,14 +58,21 @@ impl StatusReporter {
     pub async fn run(self, mut status: impl FnMut() -> v1::NodeStatus, shutdown: Shutdown) {
         let (machine, incarnation) = (machine_name(), random_id());
         let mut starts = ProblemStarts::default();
-        let mut complete = |is_stopping| v1::NodeStatus {
-            machine: machine.clone(),
-            incarnation: incarnation.as_bytes().to_vec().into(),
-            uptime_ms: self.clock.mono().ms_since(self.started),
-            is_stopping,
-            certificates: self.certificates(),
-            link_problems: self.controller.links().report().borrow().problems.clone(),
-            ..starts.add_durations(self.clock.mono(), status())
+        let (measured, usage) = watch::channel(ProcessUsage::now());
+        let mut measuring = pin!(measure_usage(measured));
+        let mut complete = |is_stopping| {
+            let mut own = status();
+            own.problems.extend(probe_problems(&self.probes));
+            v1::NodeStatus {
+                machine: machine.clone(),
+                incarnation: incarnation.as_bytes().to_vec().into(),
+                uptime_ms: self.clock.mono().ms_since(self.started),
+                is_stopping,
+                certificates: self.certificates(),
+                link_problems: self.controller.links().report().borrow().problems.clone(),
+                process: Some(self.process(*usage.borrow())),
+                ..starts.add_durations(self.clock.mono(), own)
+            }
         };
         let (sender, reports) = watch::channel(complete(false));
         let mut sending = pin!(async {
@@ -72,6 +86,7 @@ impl StatusReporter {
                 biased;
                 () = shutdown.cancelled() => break,
                 () = &mut sending => return,
+                never = &mut measuring => match never {},
                 () = sleep(REPORT_INTERVAL) => drop(sender.send_replace(complete(false))),
             }
         }
@@ -99,6 +114,16 @@ impl StatusReporter {
         }
     }
 
+    fn process(&self, usage: ProcessUsage) -> v1::ProcessStatus {
+        let of = |(used, limit)| v1::ResourceUsage { used, limit };
+        v1::ProcessStatus {
+            id: self.probes.process_id().to_owned(),
+            time_ms: self.clock.wall().0,
+            memory: usage.memory_bytes.map(|used| of((used, usage.memory_bytes_max))),
+            files: usage.files.zip(usage.files_max).map(of),
+        }
+    }
+
     fn certificates(&self) -> Vec<v1::CertificateExpiry> {
         let expiry = |(name, seconds): (String, i64)| v1::CertificateExpiry {
             name,
@@ -106,6 +131,32 @@ impl StatusReporter {
         };
         self.certificates.all().into_iter().map(expiry).collect()
     }
+}
+
+/// Runs apart from the reports, because counting many open files can be slow.
+async fn measure_usage(usage: watch::Sender<ProcessUsage>) -> Infallible {
+    loop {
+        sleep(USAGE_INTERVAL).await;
+        if let Ok(measured) = spawn_blocking(ProcessUsage::now).await {
+            usage.send_replace(measured);
+        }
+    }
+}
+
+fn probe_problems(probes: &Probes) -> impl Iterator<Item = v1::NodeProblem> {
+    let failed = [probes.live(), probes.ready()]
+        .into_iter()
+        .filter_map(Result::err);
+    let not_ready = failed.flatten().map(|reason| (Kind::NotReady, reason));
+    let degraded = probes
+        .degraded()
+        .into_iter()
+        .map(|reason| (Kind::Degraded, reason));
+    not_ready.chain(degraded).map(|(kind, detail)| v1::NodeProblem {
+        kind: kind.into(),
+        detail,
+        ..v1::NodeProblem::default()
+    })
 }
 
 /// When each problem of the last report was first reported, by kind and path.
@@ -128,6 +179,23 @@ impl ProblemStarts {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_reasons_of_the_probes_are_problems() {
+        let probes = Probes::new(Clock::system());
+        probes.set_started();
+        assert_eq!(probe_problems(&probes).count(), 0);
+        probes.set_degraded("broker", "a disk is full");
+        probes.set_not_ready("gateway", "no broker is live");
+        let problems = probe_problems(&probes).map(|one| format!("{:?} {}", one.kind(), one.detail));
+        assert_eq!(
+            Vec::from_iter(problems),
+            [
+                "NotReady gateway: no broker is live",
+                "Degraded broker: a disk is full"
+            ]
+        );
+    }
 
     #[test]
     fn a_problem_lasts_until_a_report_lacks_it() {

@@ -229,7 +229,8 @@ impl App {
         spawn_coordinators(&tasks, &broker, &remote_logs, leaderships_rx, transaction_tasks);
         spawn(&tasks, "replication", |stop| replication.run(stop));
         spawn_upkeep(&tasks, &broker, &remote_logs, mirrors, group_sampler);
-        let reports = control.spawn(report_status(broker.clone(), certificates, shutdown.clone()));
+        let reports = report_status(broker.clone(), certificates, probes.clone(), shutdown.clone());
+        let reports = control.spawn(reports);
         spawn(&tasks, "health", |stop| {
             report_health(COMPONENT, broker.clone(), probes, status_rx.clone(), stop)
         });

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::try_join;
-use strom_grpc_client::{ControllerClient, MetadataCache, MetadataWatcher, Peers, StreamLimits};
+use strom_grpc_client::{
+    ControllerClient, MetadataCache, MetadataWatcher, Peers, StatusReporter, StreamLimits,
+};
 use strom_links::GatewayStance;
 use strom_settings::SecurityProtocol;
 use strom_tasks::{Clock, Shutdown};
@@ -167,11 +169,14 @@ impl App {
         // The watch does not stop at shutdown, because requests in flight still need the metadata.
         let watch = watcher.run(Shutdown::new());
         let serve = serve(&gateway, listeners, &probes, &prepared, &stance, &shutdown);
+        let (controller, metadata) = (gateway.controller().clone(), gateway.metadata().clone());
+        let clock = gateway.clock().clone();
+        let reporter = StatusReporter::new(controller, metadata, certificates, probes.clone(), clock);
         let statuses = status_reports::report(
             &gateway,
             &registration,
             admin_address,
-            certificates,
+            reporter,
             stance.subscribe(),
             shutdown.clone(),
         );

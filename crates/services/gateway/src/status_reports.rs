@@ -8,7 +8,6 @@ use strom_links::GatewayStance;
 use strom_proto::v1;
 use strom_proto::v1::client_problem::Kind;
 use strom_tasks::Shutdown;
-use strom_telemetry::CertificateExpiries;
 use tokio::sync::watch;
 
 use crate::client_problems::connection_usage;
@@ -21,7 +20,7 @@ pub(crate) async fn report(
     gateway: &GatewayState,
     registration: &v1::RegisterGatewayRequest,
     admin_address: SocketAddr,
-    certificates: CertificateExpiries,
+    reporter: StatusReporter,
     stance: watch::Receiver<GatewayStance>,
     shutdown: Shutdown,
 ) {
@@ -43,8 +42,6 @@ pub(crate) async fn report(
         configured_keys: Some(v1::ConfiguredKeys { names: names.clone() }),
         ..client_status(gateway)
     };
-    let (controller, metadata) = (gateway.controller().clone(), gateway.metadata().clone());
-    let reporter = StatusReporter::new(controller, metadata, certificates, gateway.clock().clone());
     reporter.run(status, shutdown).await;
 }
 

@@ -142,6 +142,7 @@ async fn metrics_are_open_metrics_text_for_clients_that_accept_it() {
         "process_open_fds ",
         "process_max_fds ",
         "strom_memory_limit_bytes ",
+        "strom_memory_used_bytes ",
     ] {
         let value = body.lines().find_map(|line| line.strip_prefix(name));
         assert!(

@@ -8,6 +8,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::info::Info;
+use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use strom_settings::memory_limit;
 use strom_types::WallMs;
@@ -48,20 +49,34 @@ impl Collector for ProcessCollector {
             "Start of the process since the Unix epoch",
             self.start_seconds,
         )?;
-        if let Some(bytes) = resident_bytes() {
-            gauge("process_resident_memory_bytes", "Resident memory", bytes as f64)?;
+        let usage = ProcessUsage::now();
+        for (name, help, value) in [
+            (
+                "process_resident_memory_bytes",
+                "Resident memory",
+                usage.resident_bytes,
+            ),
+            ("process_open_fds", "Open file descriptors", usage.files),
+            (
+                "process_max_fds",
+                "Limit of open file descriptors",
+                usage.files_max,
+            ),
+            (
+                "strom_memory_used_bytes",
+                "Resident memory without the page cache",
+                usage.memory_bytes,
+            ),
+            (
+                "strom_memory_limit_bytes",
+                "Memory that the process may use: its container's limit, else the machine's memory",
+                Some(usage.memory_bytes_max),
+            ),
+        ] {
+            if let Some(value) = value {
+                gauge(name, help, value as f64)?;
+            }
         }
-        if let Some(count) = open_files() {
-            gauge("process_open_fds", "Open file descriptors", count as f64)?;
-        }
-        if let Some(most) = most_open_files() {
-            gauge("process_max_fds", "Limit of open file descriptors", most as f64)?;
-        }
-        gauge(
-            "strom_memory_limit_bytes",
-            "Memory that the process may use: its container's limit, else the machine's memory",
-            memory_limit() as f64,
-        )?;
         let cpu = ConstCounter::new(cpu_seconds());
         let help = "CPU time of the process, user and system";
         let into = encoder.encode_descriptor("process_cpu_seconds", help, None, cpu.metric_type())?;
@@ -75,24 +90,50 @@ impl Collector for ProcessCollector {
     }
 }
 
-fn resident_bytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+/// The memory and the open files of this process. `None` = the system does not report it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ProcessUsage {
+    resident_bytes: Option<u64>,
+    /// Without the pages of mapped files, which the kernel can reclaim.
+    pub memory_bytes: Option<u64>,
+    pub memory_bytes_max: u64,
+    pub files: Option<u64>,
+    pub files_max: Option<u64>,
+}
+
+impl ProcessUsage {
+    /// Before Linux 6.2, this takes time in proportion to the open files.
+    pub fn now() -> Self {
+        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+        ProcessUsage {
+            resident_bytes: status_bytes(&status, "VmRSS:"),
+            memory_bytes: unreclaimable_bytes(&status),
+            memory_bytes_max: memory_limit(),
+            files: open_files(),
+            files_max: getrlimit(Resource::Nofile).current,
+        }
+    }
+}
+
+fn status_bytes(status: &str, name: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kib * 1_024)
+    kib.checked_mul(1_024)
 }
 
-fn open_files() -> Option<usize> {
+fn unreclaimable_bytes(status: &str) -> Option<u64> {
+    status_bytes(status, "VmRSS:")?.checked_sub(status_bytes(status, "RssFile:")?)
+}
+
+fn open_files() -> Option<u64> {
+    const DIRECTORY: &str = "/proc/self/fd";
+    // From Linux 6.2 on, the directory's size is their number. Reading it works even if no descriptor is left.
+    if let count @ 1.. = fs::metadata(DIRECTORY).ok()?.len() {
+        return Some(count);
+    }
     // Reading the directory opens one file descriptor, too.
-    Some(fs::read_dir("/proc/self/fd").ok()?.count().saturating_sub(1))
-}
-
-fn most_open_files() -> Option<u64> {
-    let limits = fs::read_to_string("/proc/self/limits").ok()?;
-    let line = limits
-        .lines()
-        .find_map(|line| line.strip_prefix("Max open files"))?;
-    line.split_whitespace().next()?.parse().ok()
+    let count = fs::read_dir(DIRECTORY).ok()?.count().saturating_sub(1);
+    count.try_into().ok()
 }
 
 /// How much the process has read and written, from `/proc/self/io`.
@@ -141,6 +182,13 @@ fn cpu_seconds() -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mapped_files_do_not_count_as_used_memory() {
+        let status = "VmRSS:\t    900 kB\nRssAnon:\t  100 kB\nRssFile:\t  780 kB\nRssShmem:\t   20 kB\n";
+        assert_eq!(unreclaimable_bytes(status), Some(120 * 1_024));
+        assert_eq!(unreclaimable_bytes("VmRSS: 900 kB\n"), None);
+    }
 
     #[test]
     fn each_line_of_the_io_file_has_its_field() {

@@ -13,7 +13,7 @@ use strom_log::first_neighbour;
 use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::{ConfiguredKeys, FollowerLag, NodeProblem, NodeStatus};
 use strom_tasks::Shutdown;
-use strom_telemetry::CertificateExpiries;
+use strom_telemetry::{CertificateExpiries, Probes};
 use strom_types::{BrokerId, Mono, human_bytes, human_duration, quantity};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -35,9 +35,14 @@ const EVICTION_REPORTED: Duration = Duration::from_secs(3_600);
 const STALL_MIN: Duration = Duration::from_secs(3);
 const LAG_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(crate) async fn report_status(broker: Broker, certificates: CertificateExpiries, shutdown: Shutdown) {
+pub(crate) async fn report_status(
+    broker: Broker,
+    certificates: CertificateExpiries,
+    probes: Probes,
+    shutdown: Shutdown,
+) {
     let (controller, metadata) = (broker.controller().clone(), broker.metadata().clone());
-    let reporter = StatusReporter::new(controller, metadata, certificates, broker.clock().clone());
+    let reporter = StatusReporter::new(controller, metadata, certificates, probes, broker.clock().clone());
     let mut syncs = RecentSyncs::default();
     let mut evictions = vec![RecentEvictions::default(); broker.dirs().all().len()];
     let (lags, last_lags) = watch::channel(Vec::<FollowerLag>::new());

@@ -166,6 +166,7 @@ impl Service {
             controller_config: None,
             setting_disputes: settings::disputes(&image),
             observed_ms: now.ms_since(nodes.began),
+            time_ms: Some(self.inner.clock.wall().0),
             demoted_brokers: demoted.map(|broker| broker.id.get()).collect(),
             safe_mode: image.safeguards().safe_mode,
             clock_jump: image
