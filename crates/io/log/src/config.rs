@@ -1,5 +1,8 @@
 //! Settings of a log directory and of one log, and the parameters and results of appends and reads.
 
+use std::num::NonZero;
+use std::thread::available_parallelism;
+
 use bytes::Bytes;
 use strom_types::{DirectoryIndex, LeaderEpoch, Offset, WallMs};
 
@@ -22,7 +25,7 @@ pub enum SyncMode {
     /// Whichever of the two is currently cheaper.
     #[default]
     Auto,
-    /// One `fdatasync` for each file.
+    /// One `fdatasync` for each file, many at once.
     EachFile,
     /// One `syncfs` for the whole file system.
     FileSystem,
@@ -68,12 +71,19 @@ pub struct LogDirConfig {
     /// the segments.
     pub wal_bytes_max: u64,
     pub wal_file_bytes: u64,
+    /// With many busy logs, the write-ahead log is emptied less often, but at least after this many bytes. They wait in
+    /// memory, in addition to `queue_bytes_max`.
+    pub wal_release_bytes_max: u64,
+    /// Number of threads that write large rounds to the segments.
+    pub writers: usize,
     /// Whether to run background threads. Without them, tests call `LogDir::{write_round, flush_round, housekeep}`.
     pub threads: bool,
 }
 
 /// More idle files than this have no benefit.
 const OPEN_FILES_IDLE_MAX: usize = 4_096;
+/// Each writer copies about a gigabyte per second, and no disk takes more than this many.
+const WRITERS_MAX: usize = 16;
 
 impl Default for LogDirConfig {
     fn default() -> Self {
@@ -96,8 +106,10 @@ impl Default for LogDirConfig {
             disk_timeout_ms: 60_000,
             lock_wait_ms: 10_000,
             sync_mode: SyncMode::Auto,
-            wal_bytes_max: 64 << 20,
+            wal_bytes_max: 512 << 20,
             wal_file_bytes: 16 << 20,
+            wal_release_bytes_max: 128 << 20,
+            writers: available_parallelism().map_or(1, NonZero::get).min(WRITERS_MAX),
             threads: true,
         }
     }

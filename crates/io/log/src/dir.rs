@@ -16,8 +16,12 @@ mod retention;
 mod scrubber;
 mod starting_room;
 mod sync_policy;
+mod syncer;
+mod thread_pool;
 mod threads;
 mod trashing;
+mod wal_round;
+mod wal_upkeep;
 mod writer;
 
 use std::collections::{HashMap, HashSet};
@@ -71,7 +75,7 @@ pub struct LogDir {
 
 /// What the directory's threads share with [`LogDir`].
 struct Inner {
-    writer: Writer,
+    writer: Arc<Writer>,
     flusher: Flusher,
     housekeeper: Housekeeper,
     logs: RwLock<HashMap<TopicIdPartition, Arc<Log>>>,
@@ -235,10 +239,14 @@ impl LogDir {
         }))
     }
 
-    /// Number of appended bytes that wait to be written to their segments. The broker keeps this below
-    /// `queue_bytes_max`.
+    /// Number of appended bytes that wait to be written to their segments.
     pub fn queued_bytes(&self) -> usize {
         self.shared.queued_bytes()
+    }
+
+    /// The part of [`queued_bytes`](Self::queued_bytes) that `queue_bytes_max` limits. The broker keeps it below that.
+    pub fn backlog_bytes(&self) -> usize {
+        self.shared.backlog_bytes()
     }
 
     /// Changes `LogDirConfig::disk_reserve_bytes`. The new value is in effect when this returns.
@@ -284,7 +292,7 @@ impl LogDir {
         self.inner
             .flusher
             .late_round(self.shared.queues.late_flush.try_take());
-        self.inner.flusher.maintain_wal(&self.inner.writer, false);
+        self.inner.maintain_wal(&self.shared, false);
     }
 
     /// Runs one round of the threads for [`Log::begin`], when `LogDirConfig::threads` is off.

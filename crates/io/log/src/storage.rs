@@ -11,6 +11,7 @@ mod durable;
 mod fault;
 mod socket_sender;
 mod stall_detector;
+mod sync_outcome;
 mod uncached;
 mod whole_sync;
 
@@ -75,7 +76,7 @@ pub trait StorageFile: Send + Sync + fmt::Debug {
         Ok(i64::MAX)
     }
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// Calls `fdatasync`. After an error the file's contents are unknown, and this must not be called again.
+    /// Calls `fdatasync`. After an error the file's contents are unknown, and later calls must not succeed.
     fn sync_data(&self) -> io::Result<()>;
 }
 

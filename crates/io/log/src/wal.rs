@@ -17,6 +17,7 @@ mod entry;
 mod erasure;
 mod files;
 mod release;
+mod release_interval;
 mod replay;
 mod state;
 
@@ -33,6 +34,7 @@ use crate::error::LogError;
 use crate::segment::LogPosition;
 use crate::storage::{DurableFile, Storage};
 use entry::{ALIGNMENT, room_for};
+use release_interval::ReleaseInterval;
 use state::State;
 
 pub(crate) use entry::{BatchLocation, EntryPart};
@@ -70,6 +72,7 @@ pub(crate) struct Wal<L> {
     first_seq: u64,
     file_bytes: u64,
     files_max: usize,
+    release_interval: ReleaseInterval,
     state: Mutex<State<L>>,
     /// Notified when an entry has reached the disk, or could not be written.
     entry_finished: Condvar,
@@ -87,7 +90,13 @@ pub(crate) struct PendingEntry {
 
 impl<L> Wal<L> {
     /// With a `bytes_max` of 0 there is no write-ahead log.
-    pub(crate) fn new(root: &Path, storage: Arc<dyn Storage>, bytes_max: u64, file_bytes: u64) -> Self {
+    pub(crate) fn new(
+        root: &Path,
+        storage: Arc<dyn Storage>,
+        bytes_max: u64,
+        file_bytes: u64,
+        release_bytes_max: u64,
+    ) -> Self {
         let file_bytes = file_bytes.min(bytes_max / FILES_MIN).max(FILE_BYTES_MIN);
         let file_bytes = file_bytes - file_bytes % ALIGNMENT;
         let first_seq = 1 + (Uuid::new_v4().as_u64_pair().1 >> 2);
@@ -97,6 +106,8 @@ impl<L> Wal<L> {
             first_seq,
             file_bytes,
             files_max: usize::try_from(bytes_max / file_bytes).unwrap_or(0),
+            // Entries take their bytes, reserve as many, and continue during a release.
+            release_interval: ReleaseInterval::new(release_bytes_max.min(bytes_max / 4)),
             state: Mutex::new(State {
                 file_bytes,
                 next_seq: first_seq,
@@ -136,9 +147,7 @@ impl<L> Wal<L> {
         state.lacks_room |= state.room() < 2 * kept;
         state.unreleased_bytes += room_for(len);
         state.unwritten_bytes += room_for(len);
-        if let Some(current) = state.files.back_mut() {
-            current.logs.extend(parts.iter().map(|part| part.log.clone()));
-        }
+        state.list_logs(parts);
         Some(begun)
     }
 
@@ -242,7 +251,7 @@ mod tests {
     fn an_entry_is_valid_once_all_before_it_are_on_the_disk() {
         let disk = FaultStorage::default();
         disk.create_dir(Path::new("/data")).unwrap();
-        let wal = Wal::<()>::new(Path::new("/data"), Arc::new(disk), 1 << 20, 1 << 18);
+        let wal = Wal::<()>::new(Path::new("/data"), Arc::new(disk), 1 << 20, 1 << 18, 0);
         wal.state.lock().free.push_back(wal.make_file(1).unwrap());
         let begun: Vec<_> = (0..3).map(|_| wal.begin(&[]).unwrap()).collect();
         let below = || wal.state.lock().durable_below();
@@ -259,7 +268,7 @@ mod tests {
     fn after_a_failed_write_no_entry_is_valid() {
         let disk = FaultStorage::default();
         disk.create_dir(Path::new("/data")).unwrap();
-        let wal = Wal::<()>::new(Path::new("/data"), Arc::new(disk.clone()), 1 << 20, 1 << 18);
+        let wal = Wal::<()>::new(Path::new("/data"), Arc::new(disk.clone()), 1 << 20, 1 << 18, 0);
         wal.state.lock().free.push_back(wal.make_file(1).unwrap());
         let begun: Vec<_> = (0..2).map(|_| wal.begin(&[]).unwrap()).collect();
         disk.fail_syncs();

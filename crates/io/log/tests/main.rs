@@ -29,6 +29,7 @@ mod replica;
 mod retention;
 mod scrub;
 mod skip_damage;
+mod slow_disk;
 mod support;
 mod threads;
 mod tiered;

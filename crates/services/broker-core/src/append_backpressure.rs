@@ -41,7 +41,7 @@ impl AppendBackpressure {
 
     fn is_awaited(&self, dir: &LogDir) -> bool {
         let is_alone = || self.dirs.all().len() == 1;
-        dir.queued_bytes() >= self.queued_bytes_max
+        dir.backlog_bytes() >= self.queued_bytes_max
             && (is_alone() || (dir.failure().is_none() && dir.stalled_for() < ANSWER_MAX))
     }
 }

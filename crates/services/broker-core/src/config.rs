@@ -38,6 +38,10 @@ pub struct BrokerConfig {
     pub disk_timeout: Duration,
     /// `strom.log.wal.bytes`, for each directory.
     pub wal_bytes_max: u64,
+    /// Bytes that may wait in one directory's write-ahead log, and so in memory, if many logs are busy.
+    pub wal_release_bytes_max: u64,
+    /// `strom.log.writer.threads`. `None` = by the number of cores.
+    pub writer_threads: Option<usize>,
     /// Bytes of appended records that may be queued for one disk.
     pub write_queue_bytes_max: usize,
     /// Bytes of recently appended records that each directory keeps in memory for readers.
@@ -77,6 +81,10 @@ impl BrokerConfig {
             disk_reserve_bytes: u64::try_from(settings.int("strom.disk.reserve.bytes")).unwrap_or(0),
             disk_timeout: settings.millis("strom.disk.timeout.ms").unwrap_or_default(),
             wal_bytes_max: u64::try_from(settings.int("strom.log.wal.bytes")).unwrap_or(0),
+            wal_release_bytes_max: memory_limit() / 32 / shares as u64,
+            writer_threads: settings
+                .opt_int("strom.log.writer.threads")
+                .and_then(|threads| usize::try_from(threads).ok()),
             write_queue_bytes_max: buffer_bytes(memory_limit() / 16, 32 * MIB, 64 * MIB) / shares,
             tail_cache_bytes_max: buffer_bytes(memory_limit() / 32, MIB, 32 * MIB) / shares,
             // The rest is for the process, and for consumers that read old segments.

@@ -71,6 +71,7 @@ impl LogDir {
         self.shared.queues.write.stop();
         self.shared.queues.flush.stop();
         self.shared.queues.late_flush.stop();
+        self.shared.queues.wal_upkeep.stop();
         self.shared.queues.mutations.stop();
         self.shared.queues.epoch_starts.stop();
         let mut threads = self.threads.lock();

@@ -1,36 +1,39 @@
-//! The flusher syncs all logs that wait for it in one round (group commit), and empties the write-ahead log.
+//! The flusher syncs all logs that wait for it in one round (group commit). Rounds that no client waits for run beside
+//! the others.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use strom_locks::Mutex;
 
-use super::sync_policy::{SyncMethod, SyncPolicy};
+use super::syncer::Syncer;
 use super::writer::Writer;
-use crate::error::LogError;
+use crate::config::SyncMode;
 use crate::log::shared::DirShared;
 use crate::log::{FlushTicket, Log};
-use crate::partition_dirs::sync_topic;
-use crate::storage::Storage;
 
-/// Logs with at least this many bytes only in the write-ahead log are written to their segments before the entries are
-/// released. With a larger limit, a sync would find megabytes to write and delay new entries by milliseconds. With a
-/// smaller one, each write would cost the disk as much time as an entry.
-const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024;
+/// Concurrent syncs that clients wait for. Disks take about as long for this many as for one.
+const AWAITED_SYNCS_MAX: usize = 64;
+/// Concurrent syncs that empty the write-ahead log. They leave room in the disk's queue for the others.
+const BACKGROUND_SYNCS_MAX: usize = 16;
 
 /// The flusher's state between rounds.
 pub(crate) struct Flusher {
     dir: Arc<DirShared>,
-    policy: Mutex<SyncPolicy>,
-    /// Held for a round, so that there is only one sync at a time that clients wait for.
+    awaited: Syncer,
+    background: Syncer,
+    late: Syncer,
+    /// Held for a round that clients wait for, so that there is only one at a time.
     turn: Mutex<()>,
 }
 
 impl Flusher {
     pub(crate) fn new(dir: Arc<DirShared>) -> Self {
+        let mode = dir.config.sync_mode;
         Flusher {
+            awaited: Syncer::new(dir.clone(), mode, AWAITED_SYNCS_MAX),
+            background: Syncer::new(dir.clone(), mode, BACKGROUND_SYNCS_MAX),
+            late: Syncer::new(dir.clone(), SyncMode::EachFile, 1),
             dir,
-            policy: Mutex::default(),
             turn: Mutex::default(),
         }
     }
@@ -40,8 +43,14 @@ impl Flusher {
         let Some(_turn) = self.turn.try_lock() else {
             return false;
         };
-        self.flush(self.dir.queues.flush.try_take());
+        self.flush_awaited(self.dir.queues.flush.try_take());
         true
+    }
+
+    /// Syncs everything that was written to `logs`, as one group commit.
+    pub(crate) fn round(&self, logs: Vec<Arc<Log>>) {
+        let _turn = self.turn.lock();
+        self.flush_awaited(logs);
     }
 
     /// Syncs logs in page-cache mode one after the other, alongside the other rounds. Gigabytes may be dirty, and no
@@ -52,56 +61,7 @@ impl Flusher {
             if self.dir.queues.late_flush.is_stopped() || self.dir.failure().is_some() {
                 return;
             }
-            let Some(ticket) = log.flush_ticket() else {
-                continue;
-            };
-            let root = ticket.sync_dir;
-            let tickets = [(log, ticket)];
-            if let Err(error) = sync_each(&*self.dir.storage, &self.dir, &tickets, root) {
-                self.dir.fail(&error);
-                return;
-            }
-            self.complete(&tickets);
-        }
-    }
-
-    /// Syncs everything that was written to `logs`, as one group commit.
-    pub(crate) fn round(&self, logs: Vec<Arc<Log>>) {
-        let _turn = self.turn.lock();
-        self.flush(logs);
-    }
-
-    /// Moves records from the write-ahead log to the segments if there are many of them, or if there is nothing else to
-    /// do (`idle`). Creates a new file for the write-ahead log if it is nearly full.
-    pub(crate) fn maintain_wal(&self, writer: &Writer, idle: bool) {
-        let wal = &self.dir.wal;
-        let crowded = self.dir.is_backlogged();
-        if self.dir.failure().is_some() || !(idle || crowded || wal.needs_upkeep()) {
-            return;
-        }
-        let mut grown = wal.write_due(crowded);
-        grown.retain(|log| crowded || log.unwritten_bytes() >= UNWRITTEN_BYTES_MAX);
-        writer.move_to_segments(&grown);
-        let mut kept = Ok(());
-        if let Some(release) = wal.release_due(idle) {
-            if !self.move_to_segments_and_sync(&release.logs, writer) {
-                return wal.keep(&release);
-            }
-            if self.dir.failure().is_some() {
-                return;
-            }
-            kept = wal.release(&release);
-        }
-        if kept.is_ok() && !self.dir.is_full() {
-            let available = self.dir.storage.available_bytes().unwrap_or(0);
-            kept = wal.prepare(available.saturating_sub(self.dir.disk_reserve()));
-        }
-        match kept {
-            Err(error) if error.is_resource_shortage() => {
-                tracing::debug!(dir = %self.dir.path.display(), %error, "cannot create another file for the write-ahead log");
-            }
-            Err(error) => self.dir.fail(&error),
-            Ok(()) => {}
+            self.flush_beside(&self.late, vec![log]);
         }
     }
 
@@ -110,7 +70,7 @@ impl Flusher {
     pub(crate) fn move_to_segments_and_sync(&self, logs: &[Arc<Log>], writer: &Writer) -> bool {
         logs.chunks(self.dir.open_files.portion()).all(|logs| {
             let written = writer.move_to_segments(logs);
-            self.round(logs.to_vec());
+            self.flush_beside(&self.background, logs.to_vec());
             written
         })
     }
@@ -139,42 +99,40 @@ impl Flusher {
         self.dir.open_files.close_idle();
     }
 
-    fn flush(&self, logs: Vec<Arc<Log>>) {
-        let tickets: Vec<(Arc<Log>, FlushTicket)> = logs
+    /// The caller has the turn.
+    fn flush_awaited(&self, logs: Vec<Arc<Log>>) {
+        let Some(tickets) = self.begin(logs) else {
+            return;
+        };
+        match self.awaited.sync(&tickets, self.dir.take_root_dirty()) {
+            Ok(took) => {
+                self.dir.listener.synced(took);
+                self.complete(&tickets);
+            }
+            Err(error) => self.dir.fail(&error),
+        }
+    }
+
+    /// Flushes without the turn. Another round may be syncing the name of a new log's directory, so this one cannot
+    /// rely on that.
+    fn flush_beside(&self, syncer: &Syncer, logs: Vec<Arc<Log>>) {
+        let Some(tickets) = self.begin(logs) else {
+            return;
+        };
+        let root = tickets.iter().any(|(_, ticket)| ticket.sync_dir);
+        match syncer.sync(&tickets, root) {
+            Ok(_) => self.complete(&tickets),
+            Err(error) => self.dir.fail(&error),
+        }
+    }
+
+    /// `None` if there is nothing to sync, or the directory has failed.
+    fn begin(&self, logs: Vec<Arc<Log>>) -> Option<Vec<(Arc<Log>, FlushTicket)>> {
+        let tickets: Vec<_> = logs
             .into_iter()
             .filter_map(|log| log.flush_ticket().map(|ticket| (log, ticket)))
             .collect();
-        if tickets.is_empty() || self.dir.failure().is_some() {
-            return;
-        }
-        let root = self.dir.take_root_dirty();
-        let syncs: usize = tickets
-            .iter()
-            .map(|(_, t)| t.files.len() + usize::from(t.sync_dir) + usize::from(t.sync_metadata))
-            .sum::<usize>()
-            + usize::from(root);
-        let method = if self.dir.storage.hides_sync_errors() {
-            SyncMethod::EachFile
-        } else {
-            self.policy.lock().choose(self.dir.config.sync_mode, syncs)
-        };
-        let started = Instant::now();
-        let synced = match method {
-            SyncMethod::FileSystem => self
-                .dir
-                .storage
-                .sync_all()
-                .map_err(|error| LogError::io("sync", &self.dir.path, error)),
-            SyncMethod::EachFile => sync_each(&*self.dir.storage, &self.dir, &tickets, root),
-        };
-        if let Err(error) = synced {
-            self.dir.fail(&error);
-            return;
-        }
-        let took = started.elapsed();
-        self.policy.lock().learn(method, syncs, took);
-        self.dir.listener.synced(took);
-        self.complete(&tickets);
+        (!tickets.is_empty() && self.dir.failure().is_none()).then_some(tickets)
     }
 
     fn complete(&self, tickets: &[(Arc<Log>, FlushTicket)]) {
@@ -189,34 +147,4 @@ impl Flusher {
             self.dir.listener.flushed(&flushed);
         }
     }
-}
-
-fn sync_each(
-    storage: &dyn Storage,
-    dir: &DirShared,
-    tickets: &[(Arc<Log>, FlushTicket)],
-    root: bool,
-) -> Result<(), LogError> {
-    for (log, ticket) in tickets {
-        for file in &ticket.files {
-            file.sync_data()
-                .map_err(|error| LogError::io("sync", log.path(), error))?;
-        }
-        if ticket.sync_metadata {
-            sync_topic(storage, log.path()).map_err(|error| LogError::io("sync", log.path(), error))?;
-        }
-        if ticket.sync_dir {
-            match storage.sync_dir(log.path()) {
-                // The log was deleted meanwhile.
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-                other => other.map_err(|error| LogError::io("sync", log.path(), error))?,
-            }
-        }
-    }
-    if root {
-        storage
-            .sync_dir(&dir.path)
-            .map_err(|error| LogError::io("sync", &dir.path, error))?;
-    }
-    Ok(())
 }

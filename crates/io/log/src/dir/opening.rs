@@ -79,7 +79,7 @@ impl LogDir {
         let shared = Arc::new(DirShared::new(path.to_owned(), storage, config, listener, stored));
         shared.kept_epochs.load(&*shared.storage, path)?;
         let inner = Arc::new(Inner {
-            writer: Writer::new(shared.clone()),
+            writer: Arc::new(Writer::new(shared.clone())),
             flusher: Flusher::new(shared.clone()),
             housekeeper: Housekeeper::new(shared.clone(), contents.trash, contents.strays),
             logs: RwLock::default(),

@@ -27,8 +27,8 @@ impl LogDir {
             thread.map_err(|error| LogError::io("spawn a thread for", &self.shared.path, error))
         };
         let mut threads = self.threads.lock();
-        // There is one writer, because disks are faster with few large writes. What arrives while it waits for the disk
-        // becomes the next entry.
+        // One thread runs the rounds, because disks are faster with few large writes. What arrives while it waits for
+        // the disk becomes the next entry.
         threads.push(spawn("log-writer", |inner, shared| {
             while let Some(logs) = shared.queues.write.take(IDLE, shared.open_files.portion()) {
                 if let Some(bytes) = inner.writer.round(logs) {
@@ -38,21 +38,24 @@ impl LogDir {
                     }
                 }
                 if shared.wal.needs_upkeep() || shared.is_backlogged() {
-                    shared.queues.flush.wake();
+                    shared.queues.wal_upkeep.wake();
                 }
                 inner.flusher.close_idle_files_soon();
             }
         })?);
         threads.push(spawn("log-flusher", |inner, shared| {
-            let (mut seen, mut since) = (0, Instant::now());
             while let Some(logs) = shared.queues.flush.take(QUIET, usize::MAX) {
+                inner.flusher.round(logs);
+            }
+        })?);
+        threads.push(spawn("log-wal-upkeep", |inner, shared| {
+            let (mut seen, mut since) = (0, Instant::now());
+            while shared.queues.wal_upkeep.take(QUIET, 0).is_some() {
                 let latest = shared.wal.latest();
                 if latest != std::mem::replace(&mut seen, latest) {
                     since = Instant::now();
                 }
-                let idle = logs.is_empty() && since.elapsed() >= QUIET;
-                inner.flusher.round(logs);
-                inner.flusher.maintain_wal(&inner.writer, idle);
+                inner.maintain_wal(shared, since.elapsed() >= QUIET);
             }
         })?);
         threads.push(spawn("log-late-flusher", |inner, shared| {

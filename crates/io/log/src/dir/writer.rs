@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 use strom_locks::Mutex;
 use strom_types::{Offset, TopicIdPartition};
 
+use super::thread_pool::ThreadPool;
+use super::wal_round::WalRound;
 use crate::error::LogError;
 use crate::log::shared::DirShared;
-use crate::log::{Log, WalCandidate, WriteResult};
+use crate::log::{Log, WriteResult};
 
 /// How long a measurement of the free disk space is valid.
 const SPACE_CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -18,8 +20,8 @@ const RETRY_STALLED_AFTER: Duration = Duration::from_millis(50);
 const WRITE_BYTES: usize = 512 * 1024;
 /// After a write of this size, the listener is called at once instead of once for all logs.
 const TOLD_AT_ONCE_BYTES: usize = 128 * 1024;
-/// Larger rounds are synced in the segments directly, which is cheaper than writing them twice.
-const WAL_ENTRY_BYTES_MAX: usize = 512 * 1024;
+/// Another thread is woken only to write at least this much.
+const PORTION_BYTES: u64 = 256 * 1024;
 
 /// Free space above the reserve at the last check, less what has been written since.
 #[derive(Clone, Copy)]
@@ -33,6 +35,7 @@ pub(crate) struct Writer {
     dir: Arc<DirShared>,
     space: Mutex<Option<Space>>,
     stalled: Mutex<StalledLogs>,
+    pool: ThreadPool,
 }
 
 /// Logs whose bytes could not be written for lack of disk space or file handles.
@@ -46,7 +49,9 @@ struct StalledLogs {
 
 impl Writer {
     pub(crate) fn new(dir: Arc<DirShared>) -> Self {
+        let writers = if dir.config.threads { dir.config.writers } else { 1 };
         Writer {
+            pool: ThreadPool::new("log-writer", writers),
             dir,
             space: Mutex::new(None),
             stalled: Mutex::default(),
@@ -56,7 +61,7 @@ impl Writer {
     /// Makes small appends to `logs` durable with one entry of the write-ahead log. Their segments get the bytes later.
     /// Larger appends are written to the segments now, and the flusher syncs them. Returns how many bytes wait for
     /// that.
-    pub(crate) fn round(&self, mut logs: Vec<Arc<Log>>) -> Option<usize> {
+    pub(crate) fn round(self: &Arc<Self>, mut logs: Vec<Arc<Log>>) -> Option<usize> {
         let waits_for_space = self.waits_for_space();
         let stalled = self.take_stalled();
         if (logs.is_empty() && stalled.is_empty()) || self.dir.failure().is_some() {
@@ -69,32 +74,28 @@ impl Writer {
         logs.dedup_by(|one, other| Arc::ptr_eq(one, other));
         let (cached, logs): (Vec<_>, Vec<_>) = logs.into_iter().partition(|log| log.dequeue_if_page_cache());
         // These logs are first because they need no sync and would have to wait for that of the others.
-        self.write_and_leave_to_flusher(&cached);
-        let for_segments = self.enter_wal(&logs, !stalled.is_empty());
-        (!for_segments.is_empty()).then(|| self.write_and_leave_to_flusher(&for_segments))
+        self.write_in_portions(&cached);
+        let round = WalRound::of(&logs, !stalled.is_empty());
+        if round.has_many_small_beside_large() {
+            let (small, large) = round.into_logs();
+            // Before the entry, so that the two syncs overlap.
+            self.write_in_portions(&large);
+            self.dir.queues.flush.wake();
+            let for_segments = self.enter_wal(WalRound::of(&small, !stalled.is_empty()));
+            return self.write_for_sync(&for_segments);
+        }
+        let for_segments = self.enter_wal(round);
+        self.write_for_sync(&for_segments)
     }
 
     /// Returns the logs that have to be written to their segments instead.
-    fn enter_wal(&self, logs: &[Arc<Log>], stalled: bool) -> Vec<Arc<Log>> {
-        let mut room = WAL_ENTRY_BYTES_MAX;
-        let (mut turns, mut parts, mut for_segments) = (Vec::new(), Vec::new(), Vec::new());
-        let mut sync_follows = false;
-        for log in logs {
-            let turn = log.lock_io();
-            match log.wal_candidate(&turn, room) {
-                WalCandidate::Nothing if stalled => for_segments.push(log.clone()),
-                WalCandidate::Nothing => {}
-                WalCandidate::ForSegments => {
-                    sync_follows = true;
-                    for_segments.push(log.clone());
-                }
-                WalCandidate::Part(part) => {
-                    room = room.saturating_sub(usize::try_from(part.location.len).unwrap_or(room));
-                    turns.push((log, turn, part.end));
-                    parts.push(part);
-                }
-            }
-        }
+    fn enter_wal(&self, round: WalRound<'_>) -> Vec<Arc<Log>> {
+        let WalRound {
+            turns,
+            parts,
+            mut for_segments,
+            sync_follows,
+        } = round;
         if parts.is_empty() {
             return for_segments;
         }
@@ -105,13 +106,14 @@ impl Writer {
             self.dir.wal.begin(&parts)
         };
         let Some(entry) = entry else {
-            for_segments.extend(turns.into_iter().map(|(log, ..)| log.clone()));
+            for_segments.extend(turns.into_iter().map(|(log, _)| log.clone()));
             return for_segments;
         };
         // Releases the `io` locks. From now on, a truncation takes the entry into account.
         let entered: Vec<_> = turns
             .into_iter()
-            .map(|(log, turn, end)| (log, log.record_wal_entry(&turn, end, entry.seq)))
+            .zip(&parts)
+            .map(|((log, turn), part)| (log, log.record_wal_entry(&turn, part.end, entry.seq)))
             .collect();
         self.take_room(parts.iter().map(|part| u64::from(part.location.len)).sum());
         let started = Instant::now();
@@ -130,6 +132,29 @@ impl Writer {
         // Acknowledgements need not wait for this, since a replay of the write-ahead log records the same offsets.
         self.dir.durable_offsets.write();
         for_segments
+    }
+
+    fn write_for_sync(self: &Arc<Self>, logs: &[Arc<Log>]) -> Option<usize> {
+        (!logs.is_empty()).then(|| self.write_in_portions(logs))
+    }
+
+    /// Writes `logs` from several threads. A log is in one portion, and all are done when this returns. Returns how many
+    /// bytes wait for the flusher.
+    fn write_in_portions(self: &Arc<Self>, logs: &[Arc<Log>]) -> usize {
+        let (mut portions, mut room) = (Vec::<Vec<_>>::new(), 0_u64);
+        for log in logs {
+            match portions.last_mut().filter(|_| room > 0) {
+                Some(portion) => portion.push(log.clone()),
+                None => {
+                    portions.push(vec![log.clone()]);
+                    room = PORTION_BYTES;
+                }
+            }
+            room = room.saturating_sub(log.unwritten_bytes());
+        }
+        let writer = self.clone();
+        let write = move |portion: Vec<_>| writer.write_and_leave_to_flusher(&portion);
+        self.pool.run(portions, write).into_iter().sum()
     }
 
     fn write_and_leave_to_flusher(&self, logs: &[Arc<Log>]) -> usize {

@@ -94,6 +94,8 @@ pub(crate) struct Queues {
     pub(crate) flush: WorkQueue,
     /// Logs in page-cache mode: no client waits for their flush, and it can take seconds.
     pub(crate) late_flush: WorkQueue,
+    /// Holds no logs. It wakes the thread that empties the write-ahead log.
+    pub(crate) wal_upkeep: WorkQueue,
     /// When `flush.ms` puts logs into `late_flush`.
     pub(crate) flush_deadlines: FlushDeadlines,
     /// Truncations, restarts and new log starts.
@@ -198,6 +200,7 @@ impl DirShared {
             storage.clone(),
             config.wal_bytes_max,
             config.wal_file_bytes,
+            config.wal_release_bytes_max,
         );
         DirShared {
             path,
@@ -254,7 +257,7 @@ impl DirShared {
         if self.is_full() && !priority().may_leave(free.saturating_sub(bytes as u64), reserve) {
             return Err(AppendError::DiskFull);
         }
-        let queued = self.space.queued_bytes.load(Ordering::Relaxed);
+        let queued = self.backlog_bytes();
         // A batch that is larger than the whole limit is accepted if nothing else waits.
         if queued > 0 && queued.saturating_add(bytes) > self.config.queue_bytes_max {
             return Err(AppendError::Overloaded);
@@ -322,9 +325,14 @@ impl DirShared {
         self.space.queued_bytes.load(Ordering::Relaxed)
     }
 
+    /// The queued bytes, less those that the write-ahead log keeps longer because many logs are busy.
+    pub(crate) fn backlog_bytes(&self) -> usize {
+        self.queued_bytes().saturating_sub(self.wal.postponed_bytes())
+    }
+
     /// Whether appends may soon have to wait, because many bytes have not been written to their segments.
     pub(crate) fn is_backlogged(&self) -> bool {
-        self.queued_bytes() > self.config.queue_bytes_max / 4
+        self.backlog_bytes() > self.config.queue_bytes_max / 4
     }
 
     pub(crate) fn disk_reserve(&self) -> u64 {

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use strom_locks::Mutex;
 
 use super::stall_detector::StallDetector;
+use super::sync_outcome::SyncOutcome;
 use crate::error::is_out_of_handles;
 
 /// Up to this many files and directories are synced one by one.
@@ -25,6 +26,13 @@ pub(super) struct TrackedFile {
     pub(super) file: File,
     /// The round in which a change was last recorded, or 0.
     recorded: AtomicU64,
+    outcome: SyncOutcome,
+}
+
+impl TrackedFile {
+    pub(super) fn sync_data(&self, stalls: &StallDetector) -> io::Result<()> {
+        self.outcome.of(|| stalls.during_sync(|| self.file.sync_data()))
+    }
 }
 
 impl From<File> for TrackedFile {
@@ -32,6 +40,7 @@ impl From<File> for TrackedFile {
         TrackedFile {
             file,
             recorded: AtomicU64::new(0),
+            outcome: SyncOutcome::default(),
         }
     }
 }
@@ -82,8 +91,7 @@ impl DirtyList {
         stalls: &StallDetector,
         everything: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut files = self.files.iter();
-        files.try_for_each(|file| stalls.during_sync(|| file.file.sync_data()))?;
+        self.files.iter().try_for_each(|file| file.sync_data(stalls))?;
         let mut dirs = self.dirs.iter();
         match dirs.try_for_each(|(_, dir)| stalls.during_sync(|| dir.sync_all())) {
             // Some file systems cannot sync a single directory.

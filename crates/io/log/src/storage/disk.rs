@@ -14,6 +14,7 @@ use super::disk_file::DiskFile;
 use super::durable::{DirectFile, DurableFile, SyncAfterWrite};
 use super::socket_sender::SocketSender;
 use super::stall_detector::StallDetector;
+use super::sync_outcome::SyncOutcome;
 use super::uncached::{DirectReader, DropAfterRead, UncachedFile};
 use super::whole_sync::{WholeSync, for_each_file};
 use super::{DirEntry, Storage, StorageFile, StorageLock};
@@ -23,6 +24,7 @@ use super::{DirEntry, Storage, StorageFile, StorageLock};
 pub struct DiskStorage {
     /// Opened before any write, so that `syncfs` reports every later write-back error once.
     root: File,
+    root_outcome: SyncOutcome,
     path: PathBuf,
     whole_sync: WholeSync,
     changes: Arc<DirtyFiles>,
@@ -52,6 +54,7 @@ impl DiskStorage {
         }
         Ok(DiskStorage {
             root: File::open(path)?,
+            root_outcome: SyncOutcome::default(),
             path: path.to_owned(),
             whole_sync,
             changes: Arc::new(changes),
@@ -80,7 +83,8 @@ impl DiskStorage {
                 }
             });
         }
-        self.stalls.during_sync(|| Ok(rustix::fs::syncfs(&self.root)?))
+        let sync = || self.stalls.during_sync(|| Ok(rustix::fs::syncfs(&self.root)?));
+        self.root_outcome.of(sync)
     }
 
     fn record_name(&self, path: &Path) {

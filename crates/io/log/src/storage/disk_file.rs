@@ -151,6 +151,6 @@ impl StorageFile for DiskFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.stalls.during_sync(|| self.file().sync_data())
+        self.tracked.sync_data(&self.stalls)
     }
 }

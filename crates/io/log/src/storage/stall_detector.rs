@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Number of pending operations that are tracked. It is larger than the number of a directory's threads.
-const SLOTS: usize = 64;
+const SLOTS: usize = 256;
 
 /// When each pending operation began, and when the disk last finished one.
 #[derive(Debug)]

@@ -6,8 +6,8 @@ use super::{SUFFIX, Wal};
 use crate::error::LogError;
 use crate::storage::{DurableFile, remove_file_if_exists, write_all_at};
 
-/// A file is created if the disk has space for this many. For the second file, space for two is enough, because the
-/// first one cannot be reused without it.
+/// A file is created if the disk has space for this many, and as many again for each file from the fifth on. For the
+/// second file, space for two is enough, because the first one cannot be reused without it.
 const SPACE_FILES: u64 = 16;
 /// Number of zeros written at a time.
 const ZEROS: usize = 1 << 20;
@@ -30,7 +30,10 @@ impl<L> Wal<L> {
             let mut state = self.state.lock();
             let files = state.files.len() + state.free.len();
             let wanted = std::mem::take(&mut state.lacks_room);
-            let space_files = if files == 1 { 2 } else { SPACE_FILES };
+            let space_files = match files {
+                1 => 2,
+                _ => SPACE_FILES * files.saturating_sub(2).max(1) as u64,
+            };
             if !wanted || files >= self.files_max || available / space_files < self.file_bytes {
                 return Ok(());
             }

@@ -5,9 +5,6 @@ use std::sync::Arc;
 use super::Wal;
 use crate::error::LogError;
 
-/// After this many bytes of entries, their logs are synced even if there is room, so that a start after a crash has
-/// little to replay.
-pub(super) const RELEASE_EVERY_BYTES: u64 = 16 << 20;
 /// After this many bytes of entries, logs that have grown are written to their segments in the background.
 const WRITE_EVERY_BYTES: u64 = 1 << 20;
 
@@ -27,7 +24,12 @@ impl<L> Wal<L> {
     /// Whether [`release`](Self::release) or [`prepare`](Self::prepare) has something to do in the background.
     pub(crate) fn needs_upkeep(&self) -> bool {
         let state = self.state.lock();
-        state.is_release_due() || state.unwritten_bytes >= WRITE_EVERY_BYTES
+        state.is_release_due(self.release_interval.bytes()) || state.unwritten_bytes >= WRITE_EVERY_BYTES
+    }
+
+    /// How many more bytes than usual may be missing from the segments, because many logs are busy.
+    pub(crate) fn postponed_bytes(&self) -> usize {
+        usize::try_from(self.release_interval.extension_bytes()).unwrap_or(0)
     }
 
     /// A release of all entries so far, for a checkpoint. The caller first writes all logs to their segments and syncs
@@ -41,10 +43,13 @@ impl<L> Wal<L> {
     pub(crate) fn release_due(&self, idle: bool) -> Option<Release<L>> {
         let mut state = self.state.lock();
         let idle = idle && state.unreleased_bytes > 0;
-        if !(idle || state.is_release_due()) || state.reserved_for_unreleased() == 0 {
+        if !(idle || state.is_release_due(self.release_interval.bytes()))
+            || state.reserved_for_unreleased() == 0
+        {
             return None;
         }
         let logs = state.logs();
+        self.release_interval.adapt(logs.len());
         state.files.iter_mut().for_each(|file| file.logs.clear());
         state.unwritten_bytes = 0;
         Some(Release {

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use strom_types::TopicIdPartition;
 
 use super::entry::{ALIGNMENT, EntryHeader, EntryPart, room_for};
-use super::release::RELEASE_EVERY_BYTES;
 use super::{PendingEntry, Release, WalPart};
 use crate::error::LogError;
 use crate::storage::DurableFile;
@@ -57,7 +56,8 @@ pub(super) struct WalFile<L> {
     pub(super) released: u64,
     pub(super) first_seq: u64,
     pub(super) last_seq: u64,
-    /// The logs with bytes in the file. Some are listed several times.
+    /// The logs whose first entry since the beginning of a release is in the file. A release covers all of their
+    /// entries up to the next one, or none.
     pub(super) logs: Vec<Weak<L>>,
 }
 
@@ -123,9 +123,9 @@ impl<L> State<L> {
         }
     }
 
-    /// Whether enough has been written or little room is left.
-    pub(super) fn is_release_due(&self) -> bool {
-        self.lacks_room || self.unreleased_bytes >= RELEASE_EVERY_BYTES
+    /// Whether the bytes of an `interval` have been written, or little room is left.
+    pub(super) fn is_release_due(&self, interval: u64) -> bool {
+        self.lacks_room || self.unreleased_bytes >= interval
     }
 
     /// Begins a release of all entries so far. The caller adds their logs.
@@ -137,6 +137,14 @@ impl<L> State<L> {
             reserved_bytes: self.reserved_bytes,
             bytes: 0,
             logs: Vec::new(),
+        }
+    }
+
+    /// Records the logs of the entry that has just begun.
+    pub(super) fn list_logs(&mut self, parts: &[WalPart<L>]) {
+        let first = parts.iter().filter(|part| part.previous_seq < self.release_bound);
+        if let Some(current) = self.files.back_mut() {
+            current.logs.extend(first.map(|part| part.log.clone()));
         }
     }
 

@@ -26,6 +26,8 @@ struct Gate {
 struct State {
     closed: Option<Instant>,
     waiting: usize,
+    /// Syncs that may pass the closed gate.
+    passes: usize,
     syncs: usize,
     refused: Option<&'static str>,
     act: Option<(usize, Act)>,
@@ -50,6 +52,11 @@ impl GatedStorage {
 
     pub(crate) fn open_gate(&self) {
         self.gate.state.lock().closed = None;
+        self.gate.changed.notify_all();
+    }
+
+    pub(crate) fn let_one_pass(&self) {
+        self.gate.state.lock().passes += 1;
         self.gate.changed.notify_all();
     }
 
@@ -107,9 +114,10 @@ impl Gate {
             state = self.state.lock();
         }
         state.waiting += 1;
-        while state.closed.is_some() {
+        while state.closed.is_some() && state.passes == 0 {
             state = self.changed.wait(state);
         }
+        state.passes = state.passes.saturating_sub(1);
         state.waiting -= 1;
     }
 }

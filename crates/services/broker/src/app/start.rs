@@ -289,6 +289,8 @@ fn log_dir_config(config: &BrokerConfig) -> LogDirConfig {
         disk_reserve_bytes: config.disk_reserve_bytes,
         disk_timeout_ms: u64::try_from(config.disk_timeout.as_millis()).unwrap_or(u64::MAX),
         wal_bytes_max: config.wal_bytes_max,
+        wal_release_bytes_max: config.wal_release_bytes_max,
+        writers: config.writer_threads.unwrap_or(defaults.writers),
         queue_bytes_max: config.write_queue_bytes_max * 2,
         tail_cache_bytes_max: config.tail_cache_bytes_max,
         page_cache_bytes_max: config.page_cache_bytes_max,
