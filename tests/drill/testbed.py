@@ -33,7 +33,6 @@ SMALL_DISK = ("broker", 2)
 LISTENERS = ["PLAINTEXT", "SASL_PLAINTEXT", "SSL", "SASL_SSL"]
 # The kinds of the permanent findings, and a name in their causes.
 NOISE = {"failed-login": "forgotten", "stopped-group": "abandoned", "expiring-certificate": "SASL_SSL"}
-OF_ADMIN_PORTS = {"clock-skew", "resource-limit", "unready-node", "degraded-node"}
 wait_for = Wait(60, tolerated=(Exception,))
 
 
@@ -227,7 +226,7 @@ class Testbed:
         """The doctor's exit code, and the warnings that only the doctor has."""
         done = self._run(["cluster", "doctor", "-o", "json"])
         warnings = [result for result in json.loads(done.stdout) if result["verdict"] == "warning"]
-        return done.returncode, [one for one in warnings if "finding" not in one or one["finding"]["kind"] in OF_ADMIN_PORTS]
+        return done.returncode, [one for one in warnings if "finding" not in one]
 
     def shown_findings(self, screenshots=""):
         print(screenshots, file=self.browser.stdin, flush=True)

@@ -207,12 +207,21 @@ fn assert_tools_discover_the_gateway(cluster: &Cluster) {
         String::from_utf8_lossy(&found.stderr).starts_with(&format!("asked: {admin}\n"))
     });
 
-    let checks: Value =
-        serde_json::from_slice(&strom(&["cluster", "doctor", "-b", &bootstrap, "-o", "json"]).stdout)
-            .expect("JSON");
-    let is_checked = |check: &Value| check["subject"] == *admin && check["verdict"] != "skipped";
+    let subjects = |admin: &[&str]| {
+        let doctor = strom(&[&["cluster", "doctor", "-b", &bootstrap, "-o", "json"][..], admin].concat());
+        let checks: Vec<Value> = serde_json::from_slice(&doctor.stdout).expect("JSON");
+        let of_nodes = checks.iter().filter(|check| {
+            (check["check"] == "nodes" || check["check"] == "limits") && check["verdict"] != "skipped"
+        });
+        Vec::from_iter(of_nodes.filter_map(|check| check["subject"].as_str().map(str::to_owned)))
+    };
+    let is_gateway = |subject: &String| subject.starts_with("gateway ");
+    until("the doctor checks the gateway without its admin port", || {
+        subjects(&[]).iter().any(is_gateway)
+    });
+    let named = subjects(&["--admin", &admin]);
     assert!(
-        checks.as_array().expect("a list").iter().any(is_checked),
-        "{checks}"
+        named.contains(&admin) && !named.iter().any(is_gateway),
+        "{named:?}"
     );
 }

@@ -45,9 +45,11 @@ pub struct Facts {
     /// The nodes ping each other, so a link that they do not report works. Only needed if a node is missing.
     pub has_pings: bool,
     /// Only of the nodes whose admin ports the tool has read.
-    pub processes: Vec<ProcessFacts>,
-    /// How many milliseconds the clocks of nodes are ahead of the tool's, by a name of the node.
-    pub clocks: BTreeMap<String, i64>,
+    pub admin_ports: Vec<ProcessFacts>,
+    /// The active controller, and how many milliseconds its clock is ahead of the tool's.
+    pub controller_clock: Option<(i32, i64)>,
+    /// The clock of the tool's machine must be right, too.
+    pub checks_own_clock: bool,
     pub groups: Vec<GroupFacts>,
     /// Only fetched if there are share groups.
     pub compacted_dead_letter_topics: Vec<String>,
@@ -80,13 +82,17 @@ pub struct AddressFault {
 pub struct ProcessFacts {
     /// Of the admin port.
     pub address: String,
+    /// As in the reports of the process. Empty before 0.5.
+    pub id: String,
     pub version: Option<String>,
+    /// How far its clock is ahead of the tool's.
+    pub ahead_ms: Option<i64>,
     /// Why it fails its liveness or readiness probe.
     pub not_ready: Vec<String>,
     pub degraded: Vec<String>,
     /// The open files, and their limit.
     pub files: Option<(u64, u64)>,
-    /// The resident bytes, and their limit.
+    /// The used bytes, and their limit.
     pub memory: Option<(u64, u64)>,
     pub partitions: Option<u64>,
     pub connections: Option<u64>,

@@ -24,5 +24,6 @@ pub use inventory::{
 pub use pace::{Pace, waits_at_stable_offset};
 pub use rules::diagnose;
 pub use rules::gateways::{GatewaySummary, gateways};
+pub use rules::processes::{NodeProcess, processes, unknown_processes};
 pub use rules::restores::describe_loss;
 pub use rules::services::CERTIFICATE_MS_MIN;

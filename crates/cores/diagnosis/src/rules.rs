@@ -18,6 +18,7 @@ mod network;
 mod order;
 mod outages;
 mod partitions;
+pub(crate) mod processes;
 mod registry;
 mod restarts;
 pub(crate) mod restores;

@@ -10,6 +10,7 @@ mod lost_records;
 mod network;
 mod nodes;
 mod order;
+mod processes;
 mod replicas;
 mod risks;
 mod setup;

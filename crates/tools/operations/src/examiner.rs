@@ -128,7 +128,7 @@ impl Examiner {
 
     /// Waits for the whole inventory, whose requests get the client's full timeout. Also scans for hanging transactions
     /// without `__transaction_state`: it may be hidden from the user, and mirrored or restored topics can have them, too.
-    /// Also compares the clock of this machine with that of the active controller.
+    /// Also reports a wrong clock of this machine.
     #[must_use]
     pub fn thorough(self) -> Self {
         Examiner {
@@ -160,6 +160,7 @@ impl Examiner {
             let mut state = self.state.lock().await;
             let mut facts = Facts {
                 now_ms: self.clock.wall().0,
+                checks_own_clock: self.is_thorough,
                 ..Facts::default()
             };
             let bootstrap = self
@@ -228,10 +229,8 @@ impl Examiner {
             self.renew_inventory(&connections.inventory, &up, &topics, &mut state.inventory),
         );
         let (quorum, answered, new_replicas, balancer) = of_controllers;
-        let state_of_quorum = quorum.as_ref().ok().filter(|_| self.is_thorough);
-        facts
-            .clocks
-            .extend(state_of_quorum.and_then(|state| replicas::leader_clock(state, answered)));
+        let state_of_quorum = quorum.as_ref().ok();
+        facts.controller_clock = state_of_quorum.and_then(|state| replicas::leader_clock(state, answered));
         let snapshot = ClusterSnapshot {
             cluster: &cluster,
             topics: &topics,

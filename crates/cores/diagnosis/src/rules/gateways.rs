@@ -7,7 +7,7 @@ use strom_proto::v1::{NodeDescription, NodeStatus};
 
 use super::restarts::{RESTART_MS_MAX, restart_loop};
 use super::witnesses::{LostNode, is_reporting};
-use crate::facts::{AddressFault, Facts, ProcessFacts};
+use crate::facts::{AddressFault, Facts};
 use crate::finding::FindingKind::{
     CutOffNode, GatewayDown, HangingGateway, Restarting, Unreachable, UnreachableAddress,
 };
@@ -124,7 +124,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     let is_explained = findings.iter().skip(before).any(|one| one.kind == HangingGateway);
     match (&facts.unreachable, findings.get_mut(before)) {
         (Some(_), _) if is_explained => {}
-        (Some(error), _) => findings.push(unreachable(facts, error)),
+        (Some(error), _) => findings.push(unreachable(error)),
         (None, _) if others.is_empty() => {}
         (None, Some(gateway)) => {
             gateway.symptoms.push(format!(
@@ -260,33 +260,15 @@ fn problem_age_ms(node: &NodeDescription, status: &NodeStatus) -> Option<u64> {
     Some(reported_ms.saturating_add(node.reported_ms_ago))
 }
 
-/// A gateway that has lost its cluster closes its ports, so only its admin port can name the cause.
-fn unreachable(facts: &Facts, error: &str) -> Finding {
-    let unready = facts
-        .processes
-        .iter()
-        .find(|process| !process.not_ready.is_empty());
-    let (cause, advice) = match unready {
-        Some(ProcessFacts {
-            address, not_ready, ..
-        }) => (
-            format!(
-                "The cluster cannot be reached, and the node at {address} is not ready ({})",
-                not_ready.join("; ")
-            ),
-            "If it has lost contact with other nodes, start them or repair the network. Otherwise read its log. \
-             Also check the address and the login of this tool.",
-        ),
-        None => (
-            "The cluster cannot be reached from this machine".to_owned(),
-            "Check that the gateways run, and check the address and the login of this tool. A gateway that has lost its cluster \
-             closes its ports. To see why, name its admin port with --admin HOST:9644.",
-        ),
-    };
+fn unreachable(error: &str) -> Finding {
+    let cause = "The cluster cannot be reached from this machine";
     Finding::new(Failure, Unreachable, Subject::Cluster, cause)
         .evidence(sentence(error))
         .evidence("Whether other clients can reach it is unknown.")
-        .advice(advice)
+        .advice(
+            "Check that the gateways run, and check the address and the login of this tool. A gateway that has lost its cluster \
+             closes its ports. To see why, run `strom cluster doctor --admin HOST:9644` with its admin port.",
+        )
         .command("strom cluster doctor")
 }
 

@@ -72,6 +72,7 @@ impl Urgency {
         match (finding.severity, finding.kind) {
             (Failure, K::Unreachable | K::NoQuorum | K::LostMetadata) => Urgency::WholeCluster,
             (Failure, _) => Urgency::Failure,
+            (_, K::ResourceLimit) if finding.fails_doctor => Urgency::StandingRisk,
             (_, kind) if kind.is_about_setup() => Urgency::Setup,
             (Warning, _) if finding.is_event => Urgency::PastWarning,
             (Notice, _) if finding.is_event => Urgency::PastNotice,

@@ -55,7 +55,9 @@ type Shortages<'a> = BTreeMap<Shortage, Vec<&'a TopicPartition>>;
 
 /// Whether the finding is the reason why replicas of this broker are missing.
 pub(super) fn explains_replicas(finding: &Finding, id: i32) -> bool {
-    let can_explain = !finding.is_event && ![NearlyFullDisk, UnreachableAddress].contains(&finding.kind);
+    let can_explain = !finding.is_event
+        && !finding.kind.is_about_setup()
+        && ![NearlyFullDisk, UnreachableAddress].contains(&finding.kind);
     finding.kind == NoQuorum || can_explain && finding.is_about_broker(id)
 }
 

@@ -8,7 +8,7 @@ use strom_proto::v1::node_problem::Kind;
 use strom_types::quantity;
 
 use super::add_effect;
-use super::gateways::gateway_name;
+use super::processes::node_name;
 use crate::facts::{BalancerObstacle, Facts};
 use crate::finding::FindingKind::{
     Balancer, ExpiringCertificate, IncompleteBackup, NoRestorePoints, ObjectStore, StalledMove,
@@ -90,7 +90,7 @@ fn restore_points(facts: &Facts) -> Option<Finding> {
     let interval_ms = brokers.map(|broker| broker.backup_interval_ms).max().unwrap_or(0);
     let failing_ms = RESTORE_POINT_MS_MAX.max(interval_ms.saturating_mul(INTERVALS_MAX));
     let (address, overdue_ms) = facts
-        .processes
+        .admin_ports
         .iter()
         .filter_map(|process| Some((process.address.clone(), process.restore_point_age_ms?)))
         .filter(|(_, ms)| *ms > failing_ms || ms.saturating_sub(interval_ms) >= RESTORE_POINT_MS_MAX)
@@ -139,17 +139,15 @@ fn known_certificates(facts: &Facts) -> Vec<(&CertificateExpiry, String)> {
         .statuses()
         .filter(|(node, _)| node.state() == State::Running)
     {
-        let gateway = || format!("gateway {}", gateway_name(facts, status));
-        let node = || status.broker_id.map_or_else(gateway, |id| format!("broker {id}"));
         known.extend(
             status
                 .certificates
                 .iter()
-                .map(|certificate| (certificate, node())),
+                .map(|certificate| (certificate, node_name(facts, status))),
         );
     }
     let reported = BTreeSet::from_iter(known.iter().map(|&(one, _)| (&one.name, one.expires_ms)));
-    for process in &facts.processes {
+    for process in &facts.admin_ports {
         let others = process
             .certificates
             .iter()
@@ -180,7 +178,7 @@ fn certificates(facts: &Facts) -> impl Iterator<Item = Finding> {
             one.name == name && one.expires_ms.saturating_sub(facts.now_ms) < CERTIFICATE_MS_MIN
         };
         let processes = facts
-            .processes
+            .admin_ports
             .iter()
             .filter(|process| process.certificates.iter().any(is_expiring));
         let time = duration(left_ms.unsigned_abs());

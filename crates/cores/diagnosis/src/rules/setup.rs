@@ -87,7 +87,7 @@ fn mixed_versions(facts: &Facts) -> Option<Finding> {
         by_offer.entry((&broker.apis, levels)).or_default().push(*id);
     }
     let mut by_release: BTreeMap<&String, Vec<&String>> = BTreeMap::new();
-    for process in &facts.processes {
+    for process in &facts.admin_ports {
         if let Some(version) = &process.version {
             by_release.entry(version).or_default().push(&process.address);
         }

@@ -210,17 +210,14 @@ fn an_admin_port_says_why_the_cluster_cannot_be_reached() {
         not_ready: not_ready.iter().map(|reason| (*reason).to_owned()).collect(),
         ..Default::default()
     };
-    facts.processes.push(process("a:1", &[]));
+    facts.admin_ports.push(process("a:1", &[]));
     assert_eq!(
         causes(&facts),
         ["Failure: The cluster cannot be reached from this machine"]
     );
-    facts.processes.push(process("b:1", &["no answer from c:2"]));
-    assert_eq!(
-        causes(&facts)[0],
-        "Failure: The cluster cannot be reached, and the node at b:1 is not ready (no answer from c:2)"
-    );
-    assert!(diagnose(&facts)[0].advice.contains("login"));
+    facts.admin_ports.push(process("b:1", &["no answer from c:2"]));
+    assert_eq!(causes(&facts)[1], "Warning: The node at b:1 is not ready");
+    assert_eq!(diagnose(&facts)[1].evidence, ["No answer from c:2."]);
 }
 
 #[test]

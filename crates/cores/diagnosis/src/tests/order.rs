@@ -255,7 +255,7 @@ fn admin_ports_name_their_node_and_restore_points_fail_after_ten_intervals() {
         .brokers
         .insert(0, broker);
     for (age_ms, fails) in [(600_000, false), (601_000, true)] {
-        facts.processes = vec![crate::ProcessFacts {
+        facts.admin_ports = vec![crate::ProcessFacts {
             address: "c:1".to_owned(),
             restore_point_age_ms: Some(age_ms),
             certificates: vec![CertificateExpiry {

@@ -68,16 +68,11 @@ fn silent_ms(state: &QuorumState, id: i32) -> Option<u64> {
     u64::try_from(now - heard).ok()
 }
 
-/// The name of the leader, and how far its clock is ahead. It stamps the fetches that arrive several times a second.
-pub(super) fn leader_clock(state: &QuorumState, answered: WallMs) -> Option<(String, i64)> {
+/// The leader, and how far its clock is ahead. It stamps the fetches that arrive several times a second.
+pub(super) fn leader_clock(state: &QuorumState, answered: WallMs) -> Option<(i32, i64)> {
     let members = state.current_voters.iter().chain(&state.observers);
     let newest = members.map(|member| member.last_fetch_timestamp).max()?;
-    (state.leader_id >= 0 && newest > 0).then(|| {
-        (
-            format!("controller {}", state.leader_id),
-            newest.saturating_sub(answered.0),
-        )
-    })
+    (state.leader_id >= 0 && newest > 0).then_some((state.leader_id, newest.saturating_sub(answered.0)))
 }
 
 /// Of the brokers that have answered.

@@ -84,9 +84,8 @@ class Diagnosis(Check):
         self.run.spawn(self.name, self.watch_clients, self.run.stopping)
 
     def findings(self, gateways: list[Node]) -> list[Finding]:
-        nodes = self.run.nodes
-        addresses, admin_ports = (",".join(map(address, gateways)) for address in (nodes.gateway_address, nodes.admin))
-        return strom(self.run, "cluster", "health", "-b", addresses, "--admin", admin_ports, "--timeout", "8s")["findings"]
+        addresses = ",".join(map(self.run.nodes.gateway_address, gateways))
+        return strom(self.run, "cluster", "health", "-b", addresses, "--timeout", "8s")["findings"]
 
     def has_waiting_client(self) -> bool:
         return checker.longest_wait(self.run.ledger, time.time()) >= WAIT_S

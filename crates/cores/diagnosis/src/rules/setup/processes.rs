@@ -1,48 +1,87 @@
-//! What only the admin ports of nodes show: their probes, open files, memory and clocks.
+//! The state of the nodes' processes: their probes, open files, memory and clocks.
 
 use strom_types::{human_bytes, quantity};
 
-use crate::facts::{Facts, ProcessFacts};
+use crate::facts::Facts;
 use crate::finding::FindingKind::{ClockSkew, DegradedNode, ResourceLimit, UnreadyNode};
 use crate::finding::Severity::Warning;
 use crate::finding::{Finding, FindingKind, Subject};
-use crate::text::{duration, sentence};
+use crate::rules::partitions::explains_replicas;
+use crate::rules::processes::{NodeProcess, processes};
+use crate::rules::restarts::RESTART_MS_MAX;
+use crate::text::{capitalized, duration, sentence};
 
 const SHORT_PERCENT: u64 = 75;
 const EXHAUSTED_PERCENT: u64 = 95;
 /// Each partition and each connection needs a file.
 const FILE_LIMIT_MIN: u64 = 4096;
-/// Larger than the error from slow replies and from timestamps in whole seconds.
+/// Larger than the error from slow replies, from repeated reports and from timestamps in whole seconds.
 const SKEW_MS_MAX: u64 = 5_000;
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
-    for process in &facts.processes {
-        findings.extend(probe(process, UnreadyNode, "is not ready", &process.not_ready));
-        findings.extend(probe(process, DegradedNode, "is degraded", &process.degraded));
+    let processes = processes(facts);
+    for process in &processes {
+        findings.extend(probes(process, findings));
         findings.extend(files(process));
         findings.extend(memory(process));
     }
-    findings.extend(skewed_clocks(facts));
+    findings.extend(skewed_clocks(facts, &processes));
 }
 
-fn of_process(process: &ProcessFacts, kind: FindingKind, problem: &str) -> Finding {
-    let cause = format!("The node at {} {problem}", process.address);
-    Finding::new(Warning, kind, Subject::Cluster, cause).names([process.address.clone()])
+fn of_process(process: &NodeProcess<'_>, kind: FindingKind, problem: &str) -> Finding {
+    let unreported = || format!("The node at {}", process.name());
+    let title = process.node.as_deref().map_or_else(unreported, capitalized);
+    let subject = process.subjects.first().cloned().unwrap_or_default();
+    Finding::new(Warning, kind, subject, format!("{title} {problem}")).names([process.name().to_owned()])
 }
 
-fn probe(process: &ProcessFacts, kind: FindingKind, state: &str, reasons: &[String]) -> Option<Finding> {
-    let mut finding = of_process(process, kind, state).advice("Read the node's log for details.");
-    finding
-        .evidence
-        .extend(reasons.iter().map(|reason| sentence(reason)));
-    (!reasons.is_empty()).then_some(finding)
+/// Nodes are not ready during every restart, and most other reasons have a finding with better advice. So a reported
+/// state is the last resort. But a user that names an admin port asks for its present state.
+fn probes(process: &NodeProcess<'_>, findings: &[Finding]) -> Vec<Finding> {
+    let states = [
+        (UnreadyNode, "is not ready", &process.not_ready),
+        (DegradedNode, "is degraded", &process.degraded),
+    ];
+    let shown = states.into_iter().filter(|(_, _, state)| {
+        let is_shown = |ms| ms >= RESTART_MS_MAX && !findings.iter().any(|one| explains_state(one, process));
+        !state.reasons.is_empty() && state.lasted_ms.is_none_or(is_shown)
+    });
+    Vec::from_iter(shown.map(|(kind, problem, state)| {
+        let mut finding = of_process(process, kind, problem)
+            .advice("Read the node's log for details.")
+            .since(state.lasted_ms);
+        finding
+            .evidence
+            .extend(state.reasons.iter().map(|reason| sentence(reason)));
+        finding
+    }))
+}
+
+fn explains_state(finding: &Finding, process: &NodeProcess<'_>) -> bool {
+    use FindingKind as K;
+    let is_of_many_nodes = matches!(
+        finding.kind,
+        K::LostMetadata
+            | K::BadNetwork
+            | K::BadZone
+            | K::BadMachine
+            | K::WaitingForBackup
+            | K::ObjectStore
+            | K::KeptLogs
+            | K::NoRestorePoints
+    );
+    is_of_many_nodes
+        || process.subjects.iter().any(|subject| match subject {
+            Subject::Broker { id } => explains_replicas(finding, *id),
+            _ => finding.subject == *subject && !finding.is_event && finding.kind.is_about_infrastructure(),
+        })
 }
 
 fn percent(used: u64, limit: u64) -> u64 {
     used.saturating_mul(100) / limit.max(1)
 }
 
-fn files(process: &ProcessFacts) -> Option<Finding> {
+fn files(process: &NodeProcess<'_>) -> Option<Finding> {
     let (open, limit) = process.files?;
     let percent = percent(open, limit);
     (percent >= SHORT_PERCENT || limit < FILE_LIMIT_MIN).then(|| {
@@ -58,7 +97,7 @@ fn files(process: &ProcessFacts) -> Option<Finding> {
     })
 }
 
-fn memory(process: &ProcessFacts) -> Option<Finding> {
+fn memory(process: &NodeProcess<'_>) -> Option<Finding> {
     let (used, limit) = process.memory?;
     let percent = percent(used, limit);
     (percent >= SHORT_PERCENT).then(|| {
@@ -68,13 +107,13 @@ fn memory(process: &ProcessFacts) -> Option<Finding> {
     })
 }
 
-fn shortage(process: &ProcessFacts, resource: &str, percent: u64, usage: &str) -> Finding {
+fn shortage(process: &NodeProcess<'_>, resource: &str, percent: u64, usage: &str) -> Finding {
     let mut finding =
         of_process(process, ResourceLimit, &format!("is short of {resource}")).evidence(sentence(usage));
     finding.fails_doctor = percent >= EXHAUSTED_PERCENT;
     let load = [
-        (process.partitions, "partition"),
-        (process.connections, "connection"),
+        (process.admin_port.and_then(|port| port.partitions), "partition"),
+        (process.admin_port.and_then(|port| port.connections), "connection"),
     ];
     let load = Vec::from_iter(
         load.into_iter()
@@ -87,27 +126,39 @@ fn shortage(process: &ProcessFacts, resource: &str, percent: u64, usage: &str) -
 }
 
 /// The clocks that differ from the median. The tool's own clock has a vote, and wins against a single other one.
-fn skewed_clocks(facts: &Facts) -> Vec<Finding> {
-    let nodes = facts
-        .clocks
-        .iter()
-        .map(|(name, ahead_ms)| (name.as_str(), *ahead_ms));
-    let mut clocks = Vec::from_iter(nodes.chain([("this machine", 0)]));
-    clocks.sort_by_key(|(_, ahead_ms)| *ahead_ms);
+fn skewed_clocks(facts: &Facts, processes: &[NodeProcess<'_>]) -> Vec<Finding> {
+    const OWN: &str = "this machine";
+    let mut clocks = Vec::from_iter(processes.iter().filter_map(|process| {
+        let title = process.node.as_deref().unwrap_or(process.name());
+        Some((title, process.name(), process.ahead_ms?))
+    }));
+    if clocks.is_empty() && !facts.checks_own_clock {
+        return Vec::new();
+    }
+    let controller = facts
+        .controller_clock
+        .map(|(id, ms)| (format!("controller {id}"), ms));
+    clocks.extend(
+        controller
+            .iter()
+            .map(|(name, ms)| (name.as_str(), name.as_str(), *ms)),
+    );
+    clocks.push((OWN, OWN, 0));
+    clocks.sort_by_key(|(.., ahead_ms)| *ahead_ms);
     let (right_ms, others) = match clocks.get((clocks.len() - 1) / 2) {
-        Some((_, median_ms)) if clocks.len() > 2 => (*median_ms, "the others"),
+        Some((.., median_ms)) if clocks.len() > 2 => (*median_ms, "the others"),
         _ => (0, "the clock of this machine"),
     };
-    let skewed = clocks
-        .into_iter()
-        .filter(|(_, ms)| ms.abs_diff(right_ms) > SKEW_MS_MAX);
-    Vec::from_iter(skewed.map(|(name, ms)| {
+    clocks.retain(|(title, _, ms)| {
+        ms.abs_diff(right_ms) > SKEW_MS_MAX && (facts.checks_own_clock || *title != OWN)
+    });
+    Vec::from_iter(clocks.into_iter().map(|(title, name, ms)| {
         let way = if ms > right_ms { "ahead of" } else { "behind" };
         Finding::new(
             Warning,
             ClockSkew,
             Subject::Cluster,
-            format!("The clock of {name} is not synchronized"),
+            format!("The clock of {title} is not synchronized"),
         )
         .names([name.to_owned()])
         .evidence(format!(
@@ -118,135 +169,4 @@ fn skewed_clocks(facts: &Facts) -> Vec<Finding> {
             "Synchronize the clocks with NTP. Record timestamps, retention and certificates depend on them.",
         )
     }))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use strom_proto::v1::{CertificateExpiry, NodeDescription, NodeProblem, NodeStatus, node_problem};
-
-    use super::*;
-    use crate::{BrokerInventory, diagnose};
-
-    fn of_one(change: impl FnOnce(&mut ProcessFacts)) -> Facts {
-        let mut process = ProcessFacts {
-            address: "c:1".to_owned(),
-            ..ProcessFacts::default()
-        };
-        change(&mut process);
-        Facts {
-            processes: vec![process],
-            ..Facts::default()
-        }
-    }
-
-    fn report(facts: &mut Facts, status: NodeStatus) {
-        let status = Some(NodeStatus {
-            broker_id: Some(0),
-            ..status
-        });
-        facts.nodes.nodes.push(NodeDescription {
-            status,
-            ..NodeDescription::default()
-        });
-    }
-
-    /// Whether each finding fails the doctor.
-    fn verdicts(facts: &Facts) -> Vec<bool> {
-        let findings = diagnose(facts);
-        assert!(findings.iter().all(|one| !one.makes_unhealthy), "{findings:?}");
-        findings.iter().map(|one| one.fails_doctor).collect()
-    }
-
-    #[test]
-    fn clocks_that_differ_from_the_majority_are_reported() {
-        let wrong = |seconds: &[i64]| {
-            let clocks = (1..)
-                .zip(seconds)
-                .map(|(id, ahead)| (format!("node {id}"), ahead * 1000));
-            let facts = Facts {
-                clocks: clocks.collect(),
-                ..Facts::default()
-            };
-            let describe = |one: &Finding| format!("{}: {}", one.names[0], one.evidence[0]);
-            Vec::from_iter(diagnose(&facts).iter().map(describe))
-        };
-        assert_eq!(wrong(&[0, 3, -4]), [""; 0]);
-        assert_eq!(
-            wrong(&[-40]),
-            ["node 1: It is 40 s behind the clock of this machine."]
-        );
-        assert_eq!(wrong(&[0, 40]), ["node 2: It is 40 s ahead of the others."]);
-        assert_eq!(
-            wrong(&[40, 41, 40]),
-            ["this machine: It is 40 s behind the others."]
-        );
-    }
-
-    #[test]
-    fn only_a_resource_that_is_almost_exhausted_fails_the_doctor() {
-        for (usage, expected) in [
-            ((7_499, 10_000), &[][..]),
-            ((7_500, 10_000), &[false]),
-            ((9_500, 10_000), &[true]),
-        ] {
-            assert_eq!(verdicts(&of_one(|one| one.files = Some(usage))), expected);
-            assert_eq!(verdicts(&of_one(|one| one.memory = Some(usage))), expected);
-        }
-        assert_eq!(verdicts(&of_one(|one| one.files = Some((10, 1024)))), [false]);
-    }
-
-    #[test]
-    fn the_status_of_a_node_follows_the_findings_that_name_causes() {
-        let mut facts = of_one(|one| one.not_ready.push("broker: starting".to_owned()));
-        facts.gaps.push("no answer".to_owned());
-        assert_eq!(verdicts(&facts), [false, true]);
-    }
-
-    #[test]
-    fn an_old_restore_point_is_found_without_reports_and_has_one_finding_with_them() {
-        let mut facts = of_one(|one| one.restore_point_age_ms = Some(90_000));
-        assert_eq!(verdicts(&facts), [true; 0]);
-        facts.processes[0].restore_point_age_ms = Some(700_000);
-        assert_eq!(verdicts(&facts), [true]);
-        let mut rare = facts.clone();
-        let broker = BrokerInventory {
-            backup_interval_ms: 600_000,
-            ..BrokerInventory::default()
-        };
-        Arc::make_mut(&mut rare.inventory).brokers.insert(0, broker);
-        assert_eq!(verdicts(&rare), [true; 0]);
-        facts.nodes.restore_point_obstacle = Some("uploads fail".to_owned());
-        let problems = vec![NodeProblem {
-            kind: node_problem::Kind::ObjectStore.into(),
-            ..NodeProblem::default()
-        }];
-        report(
-            &mut facts,
-            NodeStatus {
-                problems,
-                ..NodeStatus::default()
-            },
-        );
-        assert_eq!(verdicts(&facts), [true], "the finding about the store takes over");
-    }
-
-    #[test]
-    fn admin_ports_add_the_certificates_that_no_node_reports() {
-        let certificates = vec![CertificateExpiry {
-            name: "grpc".to_owned(),
-            expires_ms: 40_000,
-        }];
-        let mut facts = of_one(|one| one.certificates.clone_from(&certificates));
-        assert_eq!(diagnose(&facts)[0].evidence, ["It expires in 40 s on c:1."]);
-        report(
-            &mut facts,
-            NodeStatus {
-                certificates,
-                ..NodeStatus::default()
-            },
-        );
-        assert_eq!(diagnose(&facts)[0].evidence, ["It expires in 40 s on broker 0."]);
-    }
 }

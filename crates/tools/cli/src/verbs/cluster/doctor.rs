@@ -19,7 +19,7 @@ use strom_operations::examiner::{Examiner, is_refusal};
 use strom_types::quantity;
 
 use self::dial::DialOptions;
-pub(super) use self::nodes::AdminReports;
+use self::nodes::AdminReports;
 use crate::admin_port::servers::{AdminArgs, AdminServers};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
@@ -36,8 +36,8 @@ Examples:
 
 /// Find problems: connects to every advertised address, and checks partitions, disks, settings, clocks and versions
 ///
-/// Run it on a machine where clients run, since they may not reach the same addresses as this machine. It checks
-/// the gateways on their admin ports, or the nodes that --admin names. With --config it also checks the machine that
+/// Run it on a machine where clients run, since they may not reach the same addresses as this machine. With --admin
+/// it also checks controllers, and nodes that cannot report. With --config it also checks the machine that
 /// it runs on. The exit code is 3 if a check failed.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
@@ -245,10 +245,9 @@ pub(crate) async fn examine(
     let (advertised, mut observation, reports) = tokio::join!(
         findings.bootstrap(connect.bootstrap(), &how),
         examiner.observe(),
-        Box::pin(AdminReports::fetch(admin, connect, how.limit))
+        Box::pin(AdminReports::fetch(admin, how.limit))
     );
-    observation.facts.processes = reports.processes;
-    observation.facts.clocks.extend(reports.clocks);
+    observation.facts.admin_ports = reports.processes;
     let examination = observation.diagnose();
     if !advertised.servers.is_empty() {
         findings.brokers(&advertised, &how, output).await;
@@ -258,6 +257,9 @@ pub(crate) async fn examine(
     }
     findings.processes(&observation.facts, &examination.findings);
     findings.0.extend(reports.unread.0);
+    if admin.addresses.is_empty() {
+        findings.unread_admin_ports(&observation.facts);
+    }
     findings.machine(node);
     findings.add_diagnosis(examination);
     findings

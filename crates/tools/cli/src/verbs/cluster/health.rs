@@ -1,27 +1,20 @@
 //! `strom cluster health`: shows whether the cluster is healthy, and the causes of its problems.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use strom_diagnosis::{Finding, FindingKind, GatewaySummary, Severity};
+use strom_diagnosis::{Finding, GatewaySummary, Severity};
 use strom_operations::examiner::{Examination, Examiner};
 use strom_operations::health::ClusterHealth;
 
-use super::doctor::AdminReports;
-use crate::admin_port::servers::AdminArgs;
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::kafka::admin::cluster::BalancerStatus;
 use crate::output::{Block, Output, View, finding_blocks, human_bytes, human_duration, or_dash};
 
-const ADMIN_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// Check whether the cluster is healthy; if not, show the reasons and exit with code 3
-///
-/// If the cluster cannot be reached, it asks the nodes that --admin names for the reason.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct HealthArgs {
     /// Keep running and show each change
@@ -33,8 +26,6 @@ pub(crate) struct HealthArgs {
     /// Time between two checks
     #[arg(long, value_name = "TIME", default_value = "2s")]
     interval: TimeSpan,
-    #[command(flatten)]
-    admin: AdminArgs,
 }
 
 #[derive(Serialize)]
@@ -143,38 +134,14 @@ pub(super) async fn run(
 ) -> Result<(), Error> {
     let mut interrupts = Interrupts::listen()?;
     let examiner = Examiner::new(&connect.client());
-    // Only an unreachable cluster needs the admin ports, so an error here must not fail the command.
-    let admin = args
-        .admin
-        .servers(connect.profile())
-        .map_err(|error| error.to_string());
     let mut shown = None;
     loop {
-        let mut observation = examiner.observe().await;
-        let mut gaps = Vec::new();
-        if observation.facts.unreachable.is_some() {
-            match &admin {
-                Ok(admin) if admin.addresses.is_empty() => {}
-                Ok(admin) => {
-                    let reports = Box::pin(AdminReports::fetch(admin, connect, ADMIN_TIMEOUT)).await;
-                    gaps = reports.gaps();
-                    observation.facts.processes = reports.processes;
-                }
-                Err(error) => gaps.push(format!("The admin ports were not read: {error}.")),
-            }
-        }
         let Examination {
             health,
             gateways,
-            mut findings,
+            findings,
             ..
-        } = observation.diagnose();
-        if let Some(unreachable) = findings
-            .iter_mut()
-            .find(|one| one.kind == FindingKind::Unreachable)
-        {
-            unreachable.evidence.extend(gaps);
-        }
+        } = examiner.examine().await;
         let report = HealthReport {
             health,
             gateways,

@@ -1,6 +1,6 @@
 //! The checks of the diagnosis that have passed or were not possible. Findings name only problems.
 
-use strom_diagnosis::{Facts, Finding, FindingKind as Kind, QuorumFacts, RegistryFacts};
+use strom_diagnosis::{Facts, Finding, FindingKind as Kind, QuorumFacts, RegistryFacts, processes};
 use strom_operations::examiner::Examination;
 use strom_types::{ErrorCode, quantity};
 
@@ -35,19 +35,38 @@ impl Findings {
     pub(super) fn processes(&mut self, facts: &Facts, findings: &[Finding]) {
         let (of_clocks, others): (Vec<_>, Vec<_>) =
             findings.iter().partition(|one| one.kind == Kind::ClockSkew);
-        for process in &facts.processes {
+        let processes = processes(facts);
+        for process in processes.iter().filter(|process| process.passes_probes()) {
+            let name = process.name();
             if others
                 .iter()
-                .all(|finding| !finding.names.contains(&process.address))
+                .flat_map(|one| &one.names)
+                .all(|other| other != name)
             {
-                let version = process.version.as_deref().unwrap_or("?");
-                let detail = format!("strom {version} is ready and within its limits");
-                self.add(Verdict::Ok, "nodes", &process.address, detail);
+                let version = process
+                    .admin_port
+                    .map(|port| port.version.as_deref().unwrap_or("?"));
+                let what = version.map_or_else(|| "it".to_owned(), |version| format!("strom {version}"));
+                self.add(
+                    Verdict::Ok,
+                    "nodes",
+                    name,
+                    format!("{what} is ready and within its limits"),
+                );
             }
         }
-        if of_clocks.is_empty() && !facts.clocks.is_empty() {
-            let detail = format!("{} and this machine agree", facts.clocks.len());
-            self.add(Verdict::Ok, "clocks", "nodes", detail);
+        let clocks = processes
+            .iter()
+            .filter(|process| process.ahead_ms.is_some())
+            .count()
+            + usize::from(facts.controller_clock.is_some());
+        if of_clocks.is_empty() && clocks > 0 {
+            self.add(
+                Verdict::Ok,
+                "clocks",
+                "nodes",
+                format!("{clocks} and this machine agree"),
+            );
         }
     }
 
