@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use strom_types::TopicPartition;
 
 /// The worst is first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -31,6 +32,7 @@ pub enum FindingKind {
     SlowLink,
     HangingGateway,
     FailedDirectory,
+    UnusableLog,
     RestartLoop,
     HangingBroker,
     BrokerDown,
@@ -212,6 +214,9 @@ pub struct Finding {
     /// The brokers whose bad links this explains, with or without the subject.
     #[serde(skip)]
     pub(crate) brokers: BTreeSet<i32>,
+    /// The only partitions of its broker that it concerns. `None` = all.
+    #[serde(skip)]
+    pub(crate) partitions: Option<BTreeSet<TopicPartition>>,
     /// The id of the controller that is down.
     #[serde(skip)]
     pub(crate) controller: Option<i32>,
@@ -252,6 +257,7 @@ impl Finding {
             lost_topics: BTreeMap::new(),
             refuses_members: false,
             brokers: BTreeSet::new(),
+            partitions: None,
             controller: None,
             makes_unhealthy: false,
             fails_doctor: kind.fails_doctor(),
@@ -297,6 +303,12 @@ impl Finding {
 
     pub(crate) fn is_about_broker(&self, id: i32) -> bool {
         self.subject == (Subject::Broker { id }) || self.brokers.contains(&id)
+    }
+
+    /// Whether it can affect this partition. `None` = the broker as a whole, or an unknown partition.
+    pub(crate) fn covers(&self, key: Option<&TopicPartition>) -> bool {
+        let only = self.partitions.as_ref();
+        only.is_none_or(|only| key.is_some_and(|key| only.contains(key)))
     }
 
     pub(crate) fn is_about_brokers(&self) -> bool {

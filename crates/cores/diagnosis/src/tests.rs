@@ -14,6 +14,7 @@ mod processes;
 mod replicas;
 mod risks;
 mod setup;
+mod unusable_logs;
 
 use strom_proto::v1::{NodeDescription, NodeStatus};
 

@@ -8,7 +8,7 @@ use strom_types::{TopicPartition, human_bytes};
 
 use super::partitions::settled;
 use crate::facts::{BrokerFacts, DirectoryFacts, Facts, is_nearly_full};
-use crate::finding::FindingKind::{FailedDirectory, FullDisk, NearlyFullDisk, SlowDisk};
+use crate::finding::FindingKind::{FailedDirectory, FullDisk, NearlyFullDisk, SlowDisk, UnusableLog};
 use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::text::sentence;
@@ -72,7 +72,7 @@ fn io_errors(facts: &Facts, id: i32, status: Option<&NodeStatus>) -> Option<Find
             "Keep it running until then, because other replicas may not be able to take over all its partitions."
         }
     };
-    let mut finding = Finding::new(Warning, FailedDirectory, Subject::Broker { id }, cause)
+    let mut finding = Finding::new(Warning, UnusableLog, Subject::Broker { id }, cause)
         .advice(format!(
             "Correct the cause of the error, such as the owner or the permissions of the files, the limit of open files, \
              or the disk. Then restart the broker. {stopping} Stop only one broker at a time."
@@ -80,6 +80,10 @@ fn io_errors(facts: &Facts, id: i32, status: Option<&NodeStatus>) -> Option<Find
         .since(facts.problem_age_ms(Some(id), |one| one.kind() == Kind::IoError));
     let errors = problems(status, Kind::IoError).map(|problem| sentence(&problem.detail));
     finding.evidence.extend(errors);
+    // If the report does not list all logs, any partition may be among them.
+    finding.partitions = problems(status, Kind::IoError)
+        .map(|one| (!one.topic.is_empty()).then(|| TopicPartition::new(&one.topic, one.partition)))
+        .collect();
     (!finding.evidence.is_empty()).then_some(finding)
 }
 

@@ -53,19 +53,32 @@ impl Shortage {
 
 type Shortages<'a> = BTreeMap<Shortage, Vec<&'a TopicPartition>>;
 
-/// Whether the finding is the reason why replicas of this broker are missing.
+/// Whether the finding is a reason why any replica of this broker may be missing.
 pub(super) fn explains_replicas(finding: &Finding, id: i32) -> bool {
+    explains_replica(finding, id, None)
+}
+
+/// The same for its replica of one partition.
+pub(super) fn explains_replica(finding: &Finding, id: i32, key: Option<&TopicPartition>) -> bool {
     let can_explain = !finding.is_event
         && !finding.kind.is_about_setup()
         && ![NearlyFullDisk, UnreachableAddress].contains(&finding.kind);
-    finding.kind == NoQuorum || can_explain && finding.is_about_broker(id)
+    finding.kind == NoQuorum || can_explain && finding.is_about_broker(id) && finding.covers(key)
 }
 
 /// The brokers that are responsible for a partition's shortage. `None` = no broker is.
 ///
 /// Without a leader, no replica can catch up. So a missing one says nothing about a broker that has no other problem.
-fn responsible_brokers(partition: &PartitionFacts, findings: &[Finding]) -> Vec<Option<i32>> {
-    let has_problem = |id: i32| findings.iter().any(|finding| explains_replicas(finding, id));
+fn responsible_brokers(
+    key: &TopicPartition,
+    partition: &PartitionFacts,
+    findings: &[Finding],
+) -> Vec<Option<i32>> {
+    let has_problem = |id: i32| {
+        findings
+            .iter()
+            .any(|finding| explains_replica(finding, id, Some(key)))
+    };
     let missing = partition.missing.iter().copied();
     let responsible = missing.filter(|id| partition.has_leader || has_problem(*id));
     let mut brokers: Vec<_> = responsible.map(Some).collect();
@@ -91,7 +104,9 @@ fn deserted_leaders(facts: &Facts, findings: &[Finding]) -> BTreeMap<i32, BTreeS
             continue;
         };
         for id in &partition.missing {
-            leaders_of.entry(*id).or_default().insert(leader);
+            if !findings.iter().any(|one| explains_replica(one, *id, Some(key))) {
+                leaders_of.entry(*id).or_default().insert(leader);
+            }
         }
         if partition.missing.len() + 1 < settled(facts, key, placement.replicas.len()) {
             followed.insert(leader);
@@ -99,9 +114,8 @@ fn deserted_leaders(facts: &Facts, findings: &[Finding]) -> BTreeMap<i32, BTreeS
     }
     let mut deserted: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
     for (id, leaders) in leaders_of {
-        let is_explained =
-            recent_uptime_ms(facts, id).is_some() || findings.iter().any(|one| explains_replicas(one, id));
-        if let Some(&leader) = leaders.first().filter(|_| leaders.len() == 1 && !is_explained) {
+        let has_started = recent_uptime_ms(facts, id).is_some();
+        if let Some(&leader) = leaders.first().filter(|_| leaders.len() == 1 && !has_started) {
             deserted.entry(leader).or_default().insert(id);
         }
     }
@@ -133,17 +147,20 @@ fn outdated_leader(facts: &Facts, id: i32) -> Option<Finding> {
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     findings.extend(facts.brokers.keys().filter_map(|id| outdated_leader(facts, *id)));
-    let mut by_broker: BTreeMap<Option<i32>, Shortages<'_>> = BTreeMap::new();
+    // By broker, and by the position of the finding that explains them.
+    let mut by_cause: BTreeMap<(Option<i32>, Option<usize>), Shortages<'_>> = BTreeMap::new();
     let deserted = deserted_leaders(facts, findings);
     let suspect = |id: i32| {
         let leader = deserted.iter().find(|(_, followers)| followers.contains(&id));
         leader.map_or(id, |(leader, _)| *leader)
     };
     for (key, partition) in &facts.partitions {
-        let responsible = responsible_brokers(partition, findings).into_iter();
+        let responsible = responsible_brokers(key, partition, findings).into_iter();
         for broker in BTreeSet::from_iter(responsible.map(|broker| broker.map(suspect))) {
-            by_broker
-                .entry(broker)
+            let explains =
+                |finding: &Finding| broker.is_some_and(|id| explains_replica(finding, id, Some(key)));
+            by_cause
+                .entry((broker, findings.iter().position(explains)))
                 .or_default()
                 .entry(Shortage::of(partition))
                 .or_default()
@@ -151,15 +168,14 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
         }
     }
     let mut blocked: BTreeMap<usize, BTreeSet<&TopicPartition>> = BTreeMap::new();
-    for (broker, shortages) in by_broker {
-        let explains = |finding: &Finding| broker.is_some_and(|id| explains_replicas(finding, id));
-        if !findings.iter().any(explains) {
+    for ((broker, position), shortages) in by_cause {
+        let position = position.unwrap_or_else(|| {
             findings.push(match broker.and_then(|id| deserted.get_key_value(&id)) {
                 Some((leader, followers)) => deserted_leader(*leader, followers),
                 None => without_known_cause(facts, broker),
             });
-        }
-        let position = findings.iter().position(explains).unwrap_or(findings.len() - 1);
+            findings.len() - 1
+        });
         if let Some(cause) = findings.get_mut(position) {
             cause.makes_unhealthy = true;
             for (shortage, keys) in shortages {

@@ -46,7 +46,9 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     for obstacle in &facts.balancer {
         if let Some(finding) = balancer(obstacle) {
             add_effect(findings, finding, |cause| {
-                cause.kind != Balancer && obstacle.broker.is_some_and(|id| cause.is_about_broker(id))
+                cause.kind != Balancer
+                    && cause.covers(None)
+                    && obstacle.broker.is_some_and(|id| cause.is_about_broker(id))
                     || cause.kind == StalledMove && obstacle.reason == "stalled"
             });
         }

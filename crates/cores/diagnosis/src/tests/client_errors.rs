@@ -71,6 +71,7 @@ fn an_io_error_of_the_leader_explains_storage_errors() {
             kind: node_problem::Kind::IoError.into(),
             path: "/data".to_owned(),
             detail: detail.to_owned(),
+            topic: "orders".to_owned(),
             ..NodeProblem::default()
         });
         facts

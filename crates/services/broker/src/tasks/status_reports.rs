@@ -215,16 +215,24 @@ fn directory_problems(broker: &Broker) -> Vec<NodeProblem> {
 fn io_problems(broker: &Broker) -> Vec<NodeProblem> {
     let (image, mut problems) = (broker.metadata().image(), Vec::new());
     for dir in broker.dirs().online() {
-        let assigned = dir.io_errors().into_iter().filter(|log| {
+        let mut assigned = dir.io_errors().into_iter().filter(|log| {
             let state = image.partition(log.id);
             let served = broker.partitions().get(log.id);
             state.is_some_and(|state| state.replicas.contains(&broker.id()))
                 && served.is_none_or(|partition| partition.log().data_dir() == dir.path())
         });
-        problems.extend(assigned.take(LOGS_MAX).map(|log| {
+        problems.extend(assigned.by_ref().take(LOGS_MAX).map(|log| {
             let detail = format!("partition {}-{}: {}", log.topic, log.id.partition, log.error);
-            problem(Kind::IoError, dir.path(), detail)
+            NodeProblem {
+                topic: log.topic.to_string(),
+                partition: log.id.partition,
+                ..problem(Kind::IoError, dir.path(), detail)
+            }
         }));
+        if let more @ 1.. = assigned.count() {
+            let detail = format!("there are errors in {}", quantity(more, "more partition"));
+            problems.push(problem(Kind::IoError, dir.path(), detail));
+        }
     }
     problems
 }

@@ -20,6 +20,7 @@ const LOSS_DELAY_MS_MAX: u64 = 30_000;
 /// What a request depends on.
 struct RequestPath<'a> {
     gateway: String,
+    partition: Option<TopicPartition>,
     /// The leader or the coordinator.
     broker: Option<i32>,
     /// The other replicas that can make this request fail or wait.
@@ -127,6 +128,7 @@ impl<'a> RequestPath<'a> {
             gateway: gateway_name(facts, gateway),
             broker: serving_broker(facts, problem),
             replicas: replicas.copied().filter(matters).collect(),
+            partition: partition.map(|(key, _)| key),
             shortage,
             group: (problem.resource_type == "GROUP").then_some(&problem.resource),
             reads: ["Fetch", "ShareFetch", "ListOffsets"].contains(&problem.operation.as_str()),
@@ -158,6 +160,7 @@ impl<'a> RequestPath<'a> {
             }
             K::ObjectStore => self.reads && is_of_storage,
             K::DamagedLog => on_broker && self.reads && is_of_storage || on_replica && is_unavailable,
+            K::UnusableLog => (on_broker || on_replica) && finding.covers(self.partition.as_ref()),
             K::FullDisk => self.writes && on_broker || on_replica,
             K::Restarting
             | K::DemotedBroker

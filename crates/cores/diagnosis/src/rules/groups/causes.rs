@@ -8,12 +8,12 @@ use crate::facts::{Facts, GroupFacts};
 use crate::finding::FindingKind::{
     BadMachine, BadNetwork, BadZone, BrokenLink, BrokerDown, CompactedRecords, CutOffNode, DeadLetters,
     FailedDirectory, FullDisk, HangingBroker, HangingGateway, NoQuorum, RepeatedError, RestartLoop, SlowDisk,
-    SlowLink, SlowNode, StuckPartition, UnassignedPartitions,
+    SlowLink, SlowNode, StuckPartition, UnassignedPartitions, UnusableLog,
 };
 use crate::finding::Severity::Notice;
 use crate::finding::{Finding, Subject};
 use crate::pace::{key_of, waited_ms};
-use crate::rules::partitions::explains_replicas;
+use crate::rules::partitions::explains_replica;
 
 /// A problem of a node explains that of a group if they began within this time.
 const COINCIDENCE_MS: u64 = 30_000;
@@ -119,14 +119,19 @@ fn disturbs_all(cause: &Finding, age_ms: u64) -> bool {
 /// Whether the finding is about the partition's leader, or is the reason why it has none.
 fn holds_up(facts: &Facts, cause: &Finding, key: &TopicPartition, age_ms: u64) -> bool {
     if let Some(leaderless) = facts.partitions.get(key).filter(|one| !one.has_leader) {
-        return leaderless.missing.iter().any(|id| explains_replicas(cause, *id));
+        return leaderless
+            .missing
+            .iter()
+            .any(|id| explains_replica(cause, *id, Some(key)));
     }
     let placement = facts
         .placement
         .get(&*key.topic)
         .and_then(|topic| topic.get(&key.partition));
     let leader = placement.and_then(|placement| placement.leader);
-    leader.is_some_and(|id| cause.is_about_broker(id)) && delays_requests(cause, age_ms)
+    leader.is_some_and(|id| cause.is_about_broker(id))
+        && cause.covers(Some(key))
+        && delays_requests(cause, age_ms)
 }
 
 /// Commits are written with `acks=all`.
@@ -135,7 +140,11 @@ fn refuses_commits(facts: &Facts, cause: &Finding, coordinator: &TopicPartition)
         .partitions
         .get(coordinator)
         .filter(|one| one.is_under_min_isr);
-    partition.is_some_and(|one| one.missing.iter().any(|id| explains_replicas(cause, *id)))
+    partition.is_some_and(|one| {
+        one.missing
+            .iter()
+            .any(|id| explains_replica(cause, *id, Some(coordinator)))
+    })
 }
 
 /// Whether the node's problem is one that clients wait for, and began together with that of the group.
@@ -150,6 +159,7 @@ fn delays_requests(cause: &Finding, age_ms: u64) -> bool {
             | BrokenLink
             | SlowLink
             | FailedDirectory
+            | UnusableLog
             | RestartLoop
             | HangingBroker
             | BrokerDown

@@ -167,6 +167,7 @@ fn check_of(kind: Kind) -> &'static str {
         Kind::ResourceLimit => "limits",
         Kind::ClockSkew => "clocks",
         Kind::FailedDirectory
+        | Kind::UnusableLog
         | Kind::FullDisk
         | Kind::SlowDisk
         | Kind::NearlyFullDisk
