@@ -123,40 +123,6 @@ struct RankedFinding {
 
 type Rank = (Urgency, u64);
 
-/// Finds the best rank among the findings that began together with another, without visiting each of them.
-#[derive(Default)]
-struct RanksByAge {
-    /// The best rank in each aligned block of ages, by urgency, the logarithm of the block's length, and its index.
-    blocks: BTreeMap<(Urgency, u32, u128), Rank>,
-}
-
-impl RanksByAge {
-    fn insert(&mut self, one: &RankedFinding) {
-        let age_ms = u128::from(age_ms(&one.finding));
-        for level in 0..=(2 * TOGETHER_MS).ilog2() {
-            let best = self
-                .blocks
-                .entry((one.urgency, level, age_ms >> level))
-                .or_insert(one.rank);
-            *best = one.rank.min(*best);
-        }
-    }
-
-    /// Of `one` and the equally urgent findings that began together with it.
-    fn best_rank(&self, one: &RankedFinding) -> Rank {
-        let (age_ms, mut best) = (age_ms(&one.finding), one.rank);
-        let mut start = u128::from(age_ms.saturating_sub(TOGETHER_MS - 1));
-        let end = u128::from(age_ms) + u128::from(TOGETHER_MS);
-        while start < end {
-            let level = start.trailing_zeros().min((end - start).ilog2());
-            let block = self.blocks.get(&(one.urgency, level, start >> level));
-            best = block.map_or(best, |rank| best.min(*rank));
-            start += 1 << level;
-        }
-        best
-    }
-}
-
 impl RankedFinding {
     fn new((number, finding): (usize, Finding)) -> Self {
         let urgency = Urgency::of(&finding);
@@ -206,15 +172,20 @@ pub(super) fn sorted(findings: Vec<Finding>) -> Vec<Finding> {
     let mut causes = Vec::from_iter(findings.into_iter().enumerate().map(RankedFinding::new));
     causes.sort_by_key(RankedFinding::causal_order);
     let mut ranked: Vec<RankedFinding> = Vec::new();
-    let mut by_age = RanksByAge::default();
+    // The best rank of each urgency and age. Groups are sampled together, so even thousands of them have few ages.
+    let mut by_age: BTreeMap<(Urgency, u64), Rank> = BTreeMap::new();
     for mut cause in causes.into_iter().rev() {
-        cause.rank = by_age.best_rank(&cause);
+        let (urgency, age_ms) = (cause.urgency, age_ms(&cause.finding));
+        let newest = (urgency, age_ms.saturating_sub(TOGETHER_MS - 1));
+        let oldest = (urgency, age_ms.saturating_add(TOGETHER_MS - 1));
+        let together = by_age.range(newest..=oldest).map(|(_, rank)| *rank);
+        cause.rank = together.fold(cause.rank, Ord::min);
         // Only nodes have findings in the other layers, so they are few.
         if cause.layer != Layer::Other {
             let effects = ranked.iter().filter(|effect| cause.may_cause(effect));
             cause.rank = effects.map(|effect| effect.rank).fold(cause.rank, Ord::min);
         }
-        by_age.insert(&cause);
+        by_age.insert((urgency, age_ms), cause.rank);
         ranked.push(cause);
     }
     ranked.sort_by_key(|one| (one.rank, one.causal_order()));
