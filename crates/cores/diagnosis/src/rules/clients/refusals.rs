@@ -206,36 +206,35 @@ fn missing_acl(
     ))
 }
 
+fn pattern_type(rule: &AclRule) -> &'static str {
+    if rule.is_prefix { "prefixed" } else { "literal" }
+}
+
 fn describe_rule(rule: &AclRule, noun: &str) -> String {
-    let AclRule {
-        principal,
-        host,
-        operation,
-        resource,
-        is_prefix,
-    } = rule;
-    let pattern = if *is_prefix { "prefixed" } else { "literal" };
-    format!("{principal} {operation} on the {noun} {resource} ({pattern}), from the host {host}")
+    format!(
+        "{} {} on the {noun} {} ({}), from the host {}",
+        rule.principal,
+        rule.operation,
+        rule.resource,
+        pattern_type(rule),
+        rule.host
+    )
 }
 
 fn denying_acl(subject: Subject, deny: &AclRule, has_allow: bool, (noun, option): (&str, &str)) -> Finding {
-    let AclRule {
-        principal,
-        host,
-        operation,
-        resource,
-        is_prefix,
-    } = deny;
-    let (pattern, target) = match (is_prefix, resource.as_str()) {
-        (true, _) => ("prefixed", format!("all {noun}s that begin with {resource}")),
-        (false, "*") => ("literal", format!("all {noun}s")),
-        (false, _) => ("literal", format!("the {noun} {resource}")),
+    let target = match deny.resource.as_str() {
+        prefix if deny.is_prefix => format!("all {noun}s that begin with {prefix}"),
+        "*" => format!("all {noun}s"),
+        name => format!("the {noun} {name}"),
     };
     let allow = match has_allow {
         true => "An ALLOW rule also applies, but DENY rules take precedence.",
         false => "No ALLOW rule applies, so the user may need one as well.",
     };
-    let cause = format!("An ACL denies {operation} on {target} to {principal}");
+    let cause = format!(
+        "An ACL denies {} on {target} to {}",
+        deny.operation, deny.principal
+    );
     Finding::new(Warning, MissingAcl, subject, cause)
         .evidence(format!("The rule is: DENY {}.", describe_rule(deny, noun)))
         .evidence(allow)
@@ -244,11 +243,12 @@ fn denying_acl(subject: Subject, deny: &AclRule, has_allow: bool, (noun, option)
              narrower DENY rules first if some of them must stay banned.",
         )
         .command(format!(
-            "strom acl remove --deny-principal={} --host={} --operation={} --{option}={} --resource-pattern-type={pattern}",
-            quoted(principal),
-            quoted(host),
-            quoted(operation),
-            quoted(resource)
+            "strom acl remove --deny-principal={} --host={} --operation={} --{option}={} --resource-pattern-type={}",
+            quoted(&deny.principal),
+            quoted(&deny.host),
+            quoted(&deny.operation),
+            quoted(&deny.resource),
+            pattern_type(deny)
         ))
 }
 
