@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
 use strom_broker_core::end_offsets::{EndOffsets, EndRequest};
-use strom_config::{ConfigMap, TopicConfig};
+use strom_config::{CleanupPolicy, ConfigMap, TopicConfig};
 use strom_groups::{Coordinator, Departure, DepartureCause, GroupSnapshot};
 use strom_history::{DepartureSample, GroupHistory, GroupSample, Ownership, PartitionSample, RESTART_MS_MAX};
 use strom_locks::Mutex;
@@ -203,11 +203,8 @@ impl<'a> SampledGroup<'a> {
         for topic in &self.topics {
             // Resolving the whole config of each topic would cost more than the rest of the sample.
             let own = image.config_map(&ConfigResource::Topic(topic.id));
-            let is_compacted = own
-                .get("cleanup.policy")
-                .map_or(defaults.cleanup_policy.compact, |policy| {
-                    policy.contains("compact")
-                });
+            let policy = own.get("cleanup.policy").map(|text| CleanupPolicy::parse(text));
+            let is_compacted = policy.unwrap_or(defaults.cleanup_policy).compact;
             partitions.extend(topic.partitions.keys().map(|&partition| {
                 let key = TopicPartition {
                     topic: topic.name.clone(),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
+use strom_config::CleanupPolicy;
 use strom_diagnosis::{Facts, GroupFacts, Owner};
 use strom_history::{GroupHistory, GroupSample, PartitionSample};
 use strom_kafka_client::admin::groups::streams::STREAMS;
@@ -169,16 +170,15 @@ async fn compacted_dead_letter_topics(
     if !groups.iter().any(|group| group.progress.is_share_group) {
         return Ok(Vec::new());
     }
-    let mut names = Vec::from_iter(topics.iter().map(|topic| topic.name.clone()));
-    for (key, wanted) in [
-        ("errors.deadletterqueue.group.enable", "true"),
-        ("cleanup.policy", "compact"),
-    ] {
-        let mut values = client.topics_config(&names, key).await?;
-        values.retain(|_, value| value.to_ascii_lowercase().contains(wanted));
-        names = values.into_keys().collect();
-    }
-    Ok(names)
+    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.clone()));
+    let mut enabled = client
+        .topics_config(&names, "errors.deadletterqueue.group.enable")
+        .await?;
+    enabled.retain(|_, value| value.trim().eq_ignore_ascii_case("true"));
+    let names = Vec::from_iter(enabled.into_keys());
+    let mut policies = client.topics_config(&names, "cleanup.policy").await?;
+    policies.retain(|_, policy| CleanupPolicy::parse(policy).compact);
+    Ok(policies.into_keys().collect())
 }
 
 fn key_of(partition: &PartitionProgress) -> TopicPartition {
