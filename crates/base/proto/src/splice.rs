@@ -10,7 +10,9 @@ mod payload;
 mod stream;
 
 pub use body::{SendError, SplicedBody, SplicedSender, channel};
-pub use call::{PRODUCE_STREAM_HEADER, SplicedMethods, SplicedServer, accept, open, respond};
+pub use call::{
+    FETCH_STREAMS_HEADER, PRODUCE_STREAM_HEADER, SplicedMethods, SplicedServer, accept, open, respond,
+};
 pub use payload::{Payload, PayloadTooShort};
 pub use stream::{SpliceError, SplicedStream};
 

@@ -12,13 +12,17 @@ use crate::unary_calls::{CallSlot, UnaryConnections};
 /// How long an address without a node is kept after its last call. The metadata may not list a new node yet.
 const UNUSED_MAX: Duration = Duration::from_secs(10 * 60);
 
-/// Each purpose has its own connection, so that streams do not wait for those with another purpose.
+/// Each purpose has its own connection, so that streams do not wait for those with another purpose. The numbers
+/// distinguish the connections of one kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Purpose {
     /// Needed because a combined node offers its other roles at the same address.
     Controller,
     Data,
-    Backlog,
+    Produce(usize),
+    Tail(usize),
+    /// Lagging consumers and share groups, whose large replies must not delay those for other consumers.
+    Backlog(usize),
 }
 
 #[derive(Default)]
@@ -116,7 +120,9 @@ mod tests {
         for restart in 0..1000 {
             let broker = format!("10.0.0.{restart}:7072");
             connections.follow(["idle:7072".to_owned(), broker.clone()].into());
-            connections.channel(now, &broker, Purpose::Backlog, lazy).unwrap();
+            connections
+                .channel(now, &broker, Purpose::Backlog(0), lazy)
+                .unwrap();
             drop(connections.unary(now, &broker, lazy).unwrap());
             if restart == 0 {
                 connections

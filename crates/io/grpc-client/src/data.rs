@@ -7,6 +7,9 @@ mod pending;
 mod produce;
 mod share;
 mod stream;
+mod stream_counts;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
@@ -14,8 +17,9 @@ use thiserror::Error;
 
 pub use fetch::{FetchCall, FetchClient};
 pub use fetch_streams::{CatchUpQuery, FetchStreams};
-pub use produce::{ProduceCall, ProduceClient, ProduceStream, StreamName};
+pub use produce::{ProduceCall, ProduceClient, ProduceClients, ProduceStream, StreamName};
 pub use share::{ShareCall, ShareClient};
+pub use stream_counts::StreamCounts;
 
 /// Limits of a stream.
 #[derive(Clone, Copy, Debug)]

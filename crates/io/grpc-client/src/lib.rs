@@ -4,6 +4,7 @@
 mod alter_partition;
 mod attempts;
 pub mod codes;
+mod connection_budget;
 mod connections;
 mod controller;
 mod data;
@@ -25,10 +26,11 @@ mod watch_state;
 
 pub use alter_partition::{ALTER_PARTITION, alter_partition_outcomes};
 pub use attempts::{Attempts, RetrySafety};
+pub use connection_budget::ConnectionBudget;
 pub use controller::{ControllerClient, connect_error};
 pub use data::{
-    CatchUpQuery, FetchCall, FetchClient, FetchStreams, ProduceCall, ProduceClient, ProduceStream, ShareCall,
-    ShareClient, StreamFailure, StreamLimits, StreamName,
+    CatchUpQuery, FetchCall, FetchClient, FetchStreams, ProduceCall, ProduceClient, ProduceClients,
+    ProduceStream, ShareCall, ShareClient, StreamCounts, StreamFailure, StreamLimits, StreamName,
 };
 pub use error::{CallError, EndpointError};
 pub use heartbeat::{BrokerSession, HeartbeatAnswer};

@@ -152,18 +152,13 @@ impl Peers {
         Ok(Transport::Remote(channel, Some(slot)))
     }
 
-    /// Transport for the data path. It has its own connection, so that large frames do not delay heartbeats.
+    /// Transport for records that brokers exchange occasionally. It has its own connection, so that large frames do not
+    /// delay heartbeats.
     pub fn data(&self, endpoint: &str) -> Result<Transport, EndpointError> {
         self.transport(endpoint, Purpose::Data)
     }
 
-    /// Transport for lagging consumers. It has its own connection, so that their large replies do not delay those for
-    /// other consumers.
-    pub fn backlog(&self, endpoint: &str) -> Result<Transport, EndpointError> {
-        self.transport(endpoint, Purpose::Backlog)
-    }
-
-    fn transport(&self, endpoint: &str, purpose: Purpose) -> Result<Transport, EndpointError> {
+    pub(crate) fn transport(&self, endpoint: &str, purpose: Purpose) -> Result<Transport, EndpointError> {
         self.local(endpoint)?
             .map_or_else(|| self.remote(endpoint, purpose), Ok)
     }

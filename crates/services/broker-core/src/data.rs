@@ -139,9 +139,10 @@ impl SplicedMethods for BrokerData {
                 Some(splice::respond(body))
             }
             "Fetch" => {
+                let queue_bytes = self.context.memory.fetch_stream_bytes(request.headers());
                 let local_channel = request.extensions().get().cloned();
                 let requests = splice::accept(request, MESSAGE_BYTES_MAX);
-                let (sender, body) = splice::channel(self.context.memory.stream_bytes());
+                let (sender, body) = splice::channel(queue_bytes);
                 tokio::spawn(fetch::serve(
                     self.context.clone(),
                     requests,

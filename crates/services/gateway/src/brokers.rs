@@ -10,7 +10,8 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use strom_config::ConfigMap;
 use strom_grpc_client::{
-    CallError, FetchStreams, Peers, ProduceClient, ShareClient, StreamLimits, Transport,
+    CallError, ConnectionBudget, FetchStreams, Peers, ProduceClient, ProduceClients, ShareClient,
+    StreamCounts, StreamLimits, Transport,
 };
 use strom_locks::RwLock;
 use strom_metadata::{Image, PartitionState};
@@ -33,9 +34,6 @@ use tonic::{Code, Response, Status};
 use crate::slow_requests::{LeaderCall, LeaderTimes, PeerClock, Service, timed_call};
 
 const CONTROL_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Each client always uses the same stream, which keeps its batches in order. Its large requests only delay clients on
-/// the same stream.
-const PRODUCE_STREAMS: usize = 4;
 const STATIC_CONFIG_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a broker may take to return its static configuration before the next one is asked too.
 const NEXT_BROKER_DELAY: Duration = Duration::from_millis(50);
@@ -48,7 +46,7 @@ pub(crate) struct Broker {
     epoch: BrokerEpoch,
     endpoint: Arc<str>,
     peers: Peers,
-    produce: Arc<[ProduceClient; PRODUCE_STREAMS]>,
+    produce: ProduceClients,
     fetch: FetchStreams,
     share: ShareClient,
     clock: Arc<PeerClock>,
@@ -60,6 +58,7 @@ pub(crate) struct Broker {
 pub(crate) struct Brokers {
     peers: Peers,
     limits: StreamLimits,
+    budget: ConnectionBudget,
     clock: Clock,
     contacted: RwLock<BTreeMap<BrokerId, Broker>>,
 }
@@ -69,6 +68,7 @@ impl Brokers {
         Brokers {
             peers,
             limits,
+            budget: ConnectionBudget::default(),
             clock,
             contacted: RwLock::default(),
         }
@@ -83,17 +83,17 @@ impl Brokers {
             return Some(contacted.clone());
         }
         let endpoint = registered.endpoint.clone();
+        // They stay the same for the broker's epoch, so no client moves to another stream with batches in flight.
+        let counts = StreamCounts::new(self.budget, image.brokers().count());
         let broker = Broker {
             id,
             rack: registered.rack.as_deref().map(Arc::from),
             epoch: registered.epoch,
             endpoint: endpoint.as_str().into(),
             peers: self.peers.clone(),
-            produce: Arc::new(std::array::from_fn(|_| {
-                ProduceClient::new(self.peers.clone(), endpoint.clone(), self.limits)
-            })),
-            fetch: FetchStreams::new(&self.peers, &endpoint, self.limits),
-            share: ShareClient::new(&self.peers, &endpoint, self.limits),
+            produce: ProduceClients::new(&self.peers, &endpoint, self.limits, counts),
+            fetch: FetchStreams::new(&self.peers, &endpoint, self.limits, counts),
+            share: ShareClient::new(&self.peers, &endpoint, self.limits, counts),
             clock: Arc::new(PeerClock::new(self.clock.clone())),
             static_config: Arc::default(),
         };
@@ -148,9 +148,7 @@ impl Broker {
 
     /// Returns the produce stream for a client number.
     pub(crate) fn produce(&self, client: u64) -> &ProduceClient {
-        let [first, ..] = &*self.produce;
-        let number = usize::try_from(client % PRODUCE_STREAMS as u64).unwrap_or(0);
-        self.produce.get(number).unwrap_or(first)
+        self.produce.of_client(client)
     }
 
     pub(crate) fn fetch(&self) -> &FetchStreams {

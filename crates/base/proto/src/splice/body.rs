@@ -117,6 +117,11 @@ impl<H> SplicedSender<H> {
         }
     }
 
+    /// The limit of this sender's queue.
+    pub fn budget_bytes(&self) -> u32 {
+        self.budget_bytes
+    }
+
     pub fn is_closed(&self) -> bool {
         self.queue.is_closed()
     }

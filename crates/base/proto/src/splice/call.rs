@@ -17,6 +17,8 @@ use super::{SplicedBody, SplicedStream};
 /// Header of a produce stream: `<sender uuid>/<generation>`. A broker ends a sender's older streams when a newer one
 /// arrives, so that after a reconnect no old request is handled after a new one.
 pub const PRODUCE_STREAM_HEADER: &str = "x-strom-lane";
+/// The number of fetch streams that the gateway may open to this broker. They share the memory for its replies.
+pub const FETCH_STREAMS_HEADER: &str = "x-strom-fetch-streams";
 
 /// Calls the bidirectional method at `path` (`/package.Service/Method`). Returns the stream of replies.
 pub async fn open<T, S, R>(

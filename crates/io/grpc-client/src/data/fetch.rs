@@ -4,22 +4,25 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use strom_proto::splice::{Payload, SplicedMessage};
+use strom_proto::splice::{FETCH_STREAMS_HEADER, Payload, SplicedMessage};
 use strom_proto::v1::{FetchHead, FetchQuery, FetchRequestHead, fetch_request_head::Request};
 use strom_telemetry::trace_context;
 use tokio::sync::{Mutex, oneshot};
 use tonic::metadata::MetadataMap;
 
-use super::stream::{BrokerStream, Connection, OpenStream};
+use super::stream::{BrokerStream, OpenStream};
 use super::{StreamFailure, StreamLimits};
 use crate::Peers;
+use crate::connections::Purpose;
 
 const PATH: &str = "/strom.v1.BrokerData/Fetch";
 
-/// The fetch stream to one broker. Cheap to clone.
+/// A fetch stream to one broker. Cheap to clone.
 #[derive(Clone)]
 pub struct FetchClient {
     stream: Arc<BrokerStream<FetchRequestHead, FetchHead, SplicedMessage<FetchHead>>>,
+    /// The number of this process's fetch streams to the broker.
+    stream_count: usize,
 }
 
 /// A query in flight. Dropping it discards the reply.
@@ -31,12 +34,13 @@ pub struct FetchCall {
 }
 
 impl FetchClient {
-    /// A stream on the broker's data connection.
-    pub fn new(peers: Peers, endpoint: String, limits: StreamLimits) -> Self {
-        Self::on(Peers::data, peers, endpoint, limits)
-    }
-
-    pub(super) fn on(connection: Connection, peers: Peers, endpoint: String, limits: StreamLimits) -> Self {
+    pub(super) fn on(
+        connection: Purpose,
+        peers: Peers,
+        endpoint: String,
+        limits: StreamLimits,
+        stream_count: usize,
+    ) -> Self {
         let stream = BrokerStream {
             peers,
             connection,
@@ -49,11 +53,18 @@ impl FetchClient {
         };
         FetchClient {
             stream: Arc::new(stream),
+            stream_count,
         }
     }
 
+    fn headers(&self) -> MetadataMap {
+        let mut headers = MetadataMap::new();
+        headers.insert(FETCH_STREAMS_HEADER, self.stream_count.into());
+        headers
+    }
+
     pub async fn query(&self, mut query: FetchQuery) -> Result<FetchCall, StreamFailure> {
-        let stream = self.stream.get(|_| MetadataMap::new()).await?;
+        let stream = self.stream.get(|_| self.headers()).await?;
         let (registered, reply) = stream.pending.register();
         let correlation = registered.correlation;
         query.correlation = correlation;

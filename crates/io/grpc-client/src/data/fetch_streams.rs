@@ -1,35 +1,40 @@
 //! The fetch streams to one broker.
 //!
-//! A stream sends its replies one after the other. So consumers that have caught up share one stream, and lagging
-//! consumers take turns on others, which use a separate connection.
+//! A stream sends its replies one after the other. So consumers that have caught up share some streams, and lagging
+//! consumers take turns on others, which use separate connections.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use strom_locks::Mutex;
 use strom_proto::splice::SplicedMessage;
 use strom_proto::v1::{FetchHead, FetchQuery};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::stream::Connection;
-use super::{FetchClient, StreamFailure, StreamLimits};
+use super::{FetchClient, StreamCounts, StreamFailure, StreamLimits};
 use crate::Peers;
+use crate::connections::Purpose;
 
-/// Number of streams for lagging consumers. A small reply waits only for large ones on its own stream.
-const CATCH_UP_STREAMS: usize = 4;
 /// Number of concurrent queries on each stream, so that the broker reads the next reply while it sends one.
 const QUERIES_PER_STREAM: usize = 2;
 
 /// Cheap to clone.
 #[derive(Clone)]
 pub struct FetchStreams {
-    tailing: FetchClient,
+    tailing: Arc<TailStreams>,
     catching_up: Arc<CatchUpStreams>,
 }
 
+struct TailStreams {
+    first: FetchClient,
+    more: Vec<FetchClient>,
+    queries: AtomicUsize,
+}
+
 struct CatchUpStreams {
-    streams: [FetchClient; CATCH_UP_STREAMS],
+    streams: Vec<FetchClient>,
     /// Number of running queries on each stream.
-    running: Mutex<[usize; CATCH_UP_STREAMS]>,
+    running: Mutex<Vec<usize>>,
     turns: Arc<Semaphore>,
 }
 
@@ -41,22 +46,36 @@ pub struct CatchUpQuery {
 }
 
 impl FetchStreams {
-    pub fn new(peers: &Peers, endpoint: &str, limits: StreamLimits) -> Self {
-        let stream =
-            |connection: Connection| FetchClient::on(connection, peers.clone(), endpoint.to_owned(), limits);
+    pub fn new(peers: &Peers, endpoint: &str, limits: StreamLimits, counts: StreamCounts) -> Self {
+        let backlog = counts.bulk().len();
+        let stream = |connection| {
+            FetchClient::on(
+                connection,
+                peers.clone(),
+                endpoint.to_owned(),
+                limits,
+                counts.tail + backlog,
+            )
+        };
         FetchStreams {
-            tailing: stream(Peers::data),
+            tailing: Arc::new(TailStreams {
+                first: stream(Purpose::Tail(0)),
+                more: (1..counts.tail).map(Purpose::Tail).map(stream).collect(),
+                queries: AtomicUsize::new(0),
+            }),
             catching_up: Arc::new(CatchUpStreams {
-                streams: std::array::from_fn(|_| stream(Peers::backlog)),
-                running: Mutex::default(),
-                turns: Arc::new(Semaphore::new(CATCH_UP_STREAMS * QUERIES_PER_STREAM)),
+                streams: counts.bulk().map(Purpose::Backlog).map(stream).collect(),
+                running: Mutex::new(vec![0; backlog]),
+                turns: Arc::new(Semaphore::new(backlog * QUERIES_PER_STREAM)),
             }),
         }
     }
 
-    /// The stream for consumers that have caught up. Their queries wait at the broker for new records.
+    /// The stream for the next query of a consumer that has caught up. Such queries wait at the broker for new records.
     pub fn tailing(&self) -> &FetchClient {
-        &self.tailing
+        let TailStreams { first, more, queries } = &*self.tailing;
+        let number = queries.fetch_add(1, Ordering::Relaxed) % (more.len() + 1);
+        more.get(number).unwrap_or(first)
     }
 
     /// Waits for the turn of a lagging consumer, in order of arrival.

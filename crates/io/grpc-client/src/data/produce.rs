@@ -12,8 +12,9 @@ use tonic::metadata::MetadataMap;
 use uuid::Uuid;
 
 use super::stream::{BrokerStream, OpenStream};
-use super::{StreamFailure, StreamLimits};
+use super::{StreamCounts, StreamFailure, StreamLimits};
 use crate::Peers;
+use crate::connections::Purpose;
 
 const PATH: &str = "/strom.v1.BrokerData/Produce";
 
@@ -51,11 +52,47 @@ impl StreamName {
     }
 }
 
+/// A gateway's produce streams to one broker. Cheap to clone.
+#[derive(Clone)]
+pub struct ProduceClients {
+    first: ProduceClient,
+    more: Arc<[ProduceClient]>,
+}
+
+impl ProduceClients {
+    pub fn new(peers: &Peers, endpoint: &str, limits: StreamLimits, counts: StreamCounts) -> Self {
+        let on = |connection| {
+            ProduceClient::on(
+                Purpose::Produce(connection),
+                peers.clone(),
+                endpoint.to_owned(),
+                limits,
+            )
+        };
+        ProduceClients {
+            first: on(0),
+            more: counts.bulk().skip(1).map(on).collect(),
+        }
+    }
+
+    /// A client number always has the same stream, which keeps its batches in order.
+    pub fn of_client(&self, client: u64) -> &ProduceClient {
+        let streams = self.more.len() as u64 + 1;
+        let number = usize::try_from(client % streams).unwrap_or(0);
+        self.more.get(number).unwrap_or(&self.first)
+    }
+}
+
 impl ProduceClient {
+    /// A stream on the broker's data connection.
     pub fn new(peers: Peers, endpoint: String, limits: StreamLimits) -> Self {
+        Self::on(Purpose::Data, peers, endpoint, limits)
+    }
+
+    fn on(connection: Purpose, peers: Peers, endpoint: String, limits: StreamLimits) -> Self {
         let stream = BrokerStream {
             peers,
-            connection: Peers::data,
+            connection,
             endpoint,
             path: PATH,
             limits,

@@ -11,8 +11,9 @@ use tokio::task::JoinHandle;
 use tonic::metadata::MetadataMap;
 
 use super::stream::BrokerStream;
-use super::{StreamFailure, StreamLimits};
+use super::{StreamCounts, StreamFailure, StreamLimits};
 use crate::Peers;
+use crate::connections::Purpose;
 
 const PATH: &str = "/strom.v1.ShareData/Share";
 /// A stream sends its replies one after the other, so a large one delays only the sessions on the same stream.
@@ -30,10 +31,10 @@ pub struct ShareClient {
 }
 
 impl ShareClient {
-    pub fn new(peers: &Peers, endpoint: &str, limits: StreamLimits) -> Self {
-        let stream = |_| BrokerStream {
+    pub fn new(peers: &Peers, endpoint: &str, limits: StreamLimits, counts: StreamCounts) -> Self {
+        let stream = |number| BrokerStream {
             peers: peers.clone(),
-            connection: Peers::backlog,
+            connection: Purpose::Backlog(counts.connection_of(number)),
             endpoint: endpoint.to_owned(),
             path: PATH,
             limits,

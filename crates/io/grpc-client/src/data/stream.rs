@@ -12,17 +12,15 @@ use tower::ServiceExt;
 
 use super::pending::Pending;
 use super::{StreamFailure, StreamLimits};
-use crate::{EndpointError, Peers, Transport};
-
-/// Returns one of the connections to the broker at an endpoint.
-pub(super) type Connection = fn(&Peers, &str) -> Result<Transport, EndpointError>;
+use crate::Peers;
+use crate::connections::Purpose;
 
 /// The stream of one method of a broker. `Q` is the head of requests, and `take` extracts the correlation id and the
 /// needed part of a reply.
 pub(super) struct BrokerStream<Q, R, A> {
     pub(super) peers: Peers,
     /// Selects the connection for the stream.
-    pub(super) connection: Connection,
+    pub(super) connection: Purpose,
     pub(super) endpoint: String,
     pub(super) path: &'static str,
     pub(super) limits: StreamLimits,
@@ -103,8 +101,10 @@ where
 
     async fn connect(&self, number: u64, headers: MetadataMap) -> Result<OpenStream<Q, A>, StreamFailure> {
         let unreachable = |reason: String| StreamFailure::Unreachable(reason);
-        let transport =
-            (self.connection)(&self.peers, &self.endpoint).map_err(|e| unreachable(e.to_string()))?;
+        let transport = self
+            .peers
+            .transport(&self.endpoint, self.connection)
+            .map_err(|e| unreachable(e.to_string()))?;
         let transport = transport.map_request(|mut request: http::Request<_>| {
             request
                 .extensions_mut()

@@ -33,7 +33,7 @@ pub(super) async fn serve(
     let mut stream = FetchStream {
         disk_reads: context.disk_reads.of_stream(),
         remote_reads: context.remote_reads.of_stream(),
-        disk_sender: sender.with_own_budget(context.memory.stream_bytes().min(DISK_REPLY_QUEUE_BYTES)),
+        disk_sender: sender.with_own_budget(sender.budget_bytes().min(DISK_REPLY_QUEUE_BYTES)),
         context,
         sender,
         local_channel,

@@ -7,14 +7,17 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use http::HeaderMap;
+use strom_proto::splice::FETCH_STREAMS_HEADER;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A quarter of the budget is reserved for requests, however slowly replies are received.
 const REQUESTS_SHARE: usize = 4;
 /// Share of the replies' budget that may be queued on one stream, twice: for replies from memory and from disk, or, for
-/// share groups, in the queue and before it. A gateway has five fetch streams and four for share groups, so a quarter
-/// remains for others even if it receives nothing.
+/// share groups, in the queue and before it. A gateway has five shares for fetches and four for share groups, so a
+/// quarter remains for others even if it receives nothing.
 const STREAM_SHARE: usize = 24;
+const FETCH_SHARES: u32 = 5;
 /// Replies up to this size need no reservation. The number of queries limits them.
 pub(crate) const SMALL_REPLY_BYTES: usize = 64 << 10;
 /// One reply may use at most this share of its stream's budget, so that several can be in flight.
@@ -47,6 +50,13 @@ impl MemoryBudget {
     /// Bytes of replies that may be queued on one stream.
     pub(crate) fn stream_bytes(&self) -> u32 {
         u32::try_from(self.replies_bytes / STREAM_SHARE).unwrap_or(u32::MAX)
+    }
+
+    /// The same for the fetch stream with these headers. The streams of a gateway divide its shares.
+    pub(super) fn fetch_stream_bytes(&self, headers: &HeaderMap) -> u32 {
+        let header = headers.get(FETCH_STREAMS_HEADER);
+        let streams = header.and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
+        self.stream_bytes().saturating_mul(FETCH_SHARES) / streams.unwrap_or(0).max(FETCH_SHARES)
     }
 
     /// Reserves memory for a reply whose records are already in memory. `None` = the budget is used up.
@@ -133,6 +143,21 @@ mod tests {
         assert!(
             memory.try_reserve_reply(100 * MIB).is_some(),
             "a batch larger than the whole budget"
+        );
+    }
+
+    #[test]
+    fn more_fetch_streams_get_no_more_memory() {
+        let memory = MemoryBudget::new(128 * MIB);
+        let mib_each = |streams: &str| {
+            let mut headers = HeaderMap::new();
+            headers.insert(FETCH_STREAMS_HEADER, streams.parse().unwrap());
+            memory.fetch_stream_bytes(&headers) >> 20
+        };
+        assert_eq!(["5", "20", "0", "many"].map(mib_each), [4, 1, 4, 4]);
+        assert_eq!(
+            memory.fetch_stream_bytes(&HeaderMap::new()),
+            memory.stream_bytes()
         );
     }
 

@@ -14,7 +14,7 @@ use crate::brokers::LeaderRequest;
 use crate::error_codes::fetch_stream_code;
 use crate::fetch_sessions::SessionFetch;
 
-/// All such consumers share one stream to each broker, so replies are limited to this size, or to the consumer's
+/// All such consumers share a few streams to each broker, so replies are limited to this size, or to the consumer's
 /// minimum if that is larger. A consumer that is left with more to read counts as having a backlog.
 const REPLY_BYTES: u32 = 256 * 1024;
 
