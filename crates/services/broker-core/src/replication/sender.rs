@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use strom_proto::splice::{Payload, SplicedMessage, SplicedSender};
 use strom_proto::v1::{LeaderHead, LeaderPartition};
 use strom_replication::{FollowerRead, SendAction, SendPosition};
@@ -25,8 +25,9 @@ use crate::partition::{FollowerRecords, FollowerStream};
 /// Maximum number of disk reads for each stream that are in flight or wait for the window. Lagging partitions must
 /// not displace those that keep up.
 const DISK_READS_MAX: usize = 2;
-/// Smaller pieces are copied into one buffer, which is cheaper than a frame for each.
-const GATHER_BELOW_BYTES: usize = 8 * 1024;
+/// Smaller pieces are copied into one buffer, which is cheaper than a frame for each. The follower would
+/// otherwise have to copy the pieces of a partition together.
+const GATHER_BELOW_BYTES: usize = 32 * 1024;
 
 pub(super) struct ReplicationSender {
     queue: Arc<StreamQueue>,
@@ -252,7 +253,8 @@ impl ReplicationSender {
 struct MessageBuilder {
     head: LeaderHead,
     payload: Payload,
-    small: BytesMut,
+    /// The small pieces that follow the payload.
+    small: Vec<Bytes>,
     bytes: usize,
 }
 
@@ -270,16 +272,49 @@ impl MessageBuilder {
         self.bytes += len;
         for piece in pieces {
             if piece.len() < GATHER_BELOW_BYTES {
-                self.small.extend_from_slice(&piece);
+                self.small.push(piece);
             } else {
-                self.payload.push(self.small.split().freeze());
+                self.gather();
                 self.payload.push(piece);
             }
         }
     }
 
+    /// Copies each small piece once, into a buffer of the exact size. A single piece needs no copy.
+    fn gather(&mut self) {
+        let gathered = match self.small.as_slice() {
+            [single] => single.clone(),
+            several => Bytes::from(several.concat()),
+        };
+        self.small.clear();
+        self.payload.push(gathered);
+    }
+
     fn finish(mut self) -> SplicedMessage<LeaderHead> {
-        self.payload.push(self.small.freeze());
+        self.gather();
         SplicedMessage::new(self.head, self.payload)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_pieces_share_a_frame_and_large_ones_are_not_copied() {
+        let piece = |byte: u8, kib: usize| Bytes::from(vec![byte; kib << 10]);
+        let pieces = vec![piece(1, 16), piece(2, 16), piece(3, 64), piece(4, 16)];
+        let mut builder = MessageBuilder::default();
+        builder.add(LeaderPartition::default(), pieces.clone(), 112 << 10);
+        let mut payload = builder.finish().payload;
+        // A slice of one frame shares its buffer, so the second half begins where the first one ends.
+        let halves = [(); 2].map(|()| payload.take_bytes(16 << 10).unwrap());
+        assert_eq!(halves[..], pieces[..2]);
+        assert!(halves[0].as_ptr() != pieces[0].as_ptr());
+        assert_eq!(halves[0].as_ptr_range().end, halves[1].as_ptr());
+        for piece in &pieces[2..] {
+            assert_eq!(payload.take_bytes(piece.len()).unwrap().as_ptr(), piece.as_ptr());
+        }
+        assert!(payload.is_empty());
     }
 }
