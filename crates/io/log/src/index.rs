@@ -4,15 +4,17 @@
 //! Index entries are only hints. A reader checks the batch at an entry's position, so a damaged index costs time but
 //! never returns wrong bytes.
 
+mod entries;
+
 use std::io;
 
-use bytes::{Buf, BufMut};
+use bytes::Buf;
 use strom_types::Offset;
 
 use crate::storage::StorageFile;
+use entries::IndexEntries;
+pub(crate) use entries::{OFFSET_ENTRY_LEN, ReleasedEntries, TIME_ENTRY_LEN};
 
-pub(crate) const OFFSET_ENTRY_LEN: usize = 8;
-pub(crate) const TIME_ENTRY_LEN: usize = 12;
 pub(crate) const INDEX_BYTES_MAX: u64 = 256 << 20;
 
 /// An entry of the offset index: the last offset of a batch, and the position where the batch begins.
@@ -29,14 +31,26 @@ pub(crate) struct TimeEntry {
     pub(crate) offset: Offset,
 }
 
-/// The indexes of a segment that takes appends. The first `*_persisted` entries of each are in the files.
+/// The result of a search in the part of an offset index that is in memory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum IndexLookup {
+    Entry(Option<OffsetEntry>),
+    /// The search continues in the `.index` file, of which at most `len` bytes count.
+    File {
+        len: u64,
+    },
+}
+
+impl IndexLookup {
+    pub(crate) const WHOLE_FILE: Self = IndexLookup::File { len: u64::MAX };
+}
+
+/// The indexes of a segment that takes appends. Entries leave the memory when checkpoints write them to the files.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ActiveIndex {
     base_offset: Offset,
-    offsets: Vec<(u32, u32)>,
-    times: Vec<(i64, u32)>,
-    pub(crate) offsets_persisted: usize,
-    pub(crate) times_persisted: usize,
+    offsets: IndexEntries<(u32, u32)>,
+    times: IndexEntries<(i64, u32)>,
     bytes_since_entry: u64,
     pub(crate) max_timestamp: i64,
     pub(crate) max_timestamp_offset: Offset,
@@ -81,7 +95,7 @@ impl ActiveIndex {
         let newer = self
             .times
             .last()
-            .is_none_or(|(last, _)| self.max_timestamp > *last);
+            .is_none_or(|(last, _)| self.max_timestamp > last);
         if self.max_timestamp >= 0
             && newer
             && let Some(relative) = self.relative(self.max_timestamp_offset)
@@ -96,35 +110,34 @@ impl ActiveIndex {
             .filter(|r| *r <= i32::MAX.unsigned_abs())
     }
 
-    /// The last entry at or below `target`.
-    pub(crate) fn find(&self, target: Offset) -> Option<OffsetEntry> {
-        self.find_last(|entry| entry.offset <= target)
-    }
-
     /// The last entry of those at the front for which `is_before` holds.
-    pub(crate) fn find_last(&self, is_before: impl Fn(OffsetEntry) -> bool) -> Option<OffsetEntry> {
-        let at = self
-            .offsets
-            .partition_point(|entry| is_before(self.entry(*entry)));
-        self.offsets
-            .get(at.checked_sub(1)?)
-            .map(|entry| self.entry(*entry))
+    pub(crate) fn find_last(&self, is_before: impl Fn(OffsetEntry) -> bool) -> IndexLookup {
+        match self.offsets.find_last(|entry| is_before(self.entry(entry))) {
+            Ok(entry) => IndexLookup::Entry(entry.map(|entry| self.entry(entry))),
+            Err(released) => IndexLookup::File {
+                len: released.len as u64,
+            },
+        }
     }
 
+    /// The entries that are in memory.
     pub(crate) fn entries(&self) -> impl Iterator<Item = OffsetEntry> {
-        self.offsets.iter().map(|entry| self.entry(*entry))
+        self.offsets.in_memory().iter().map(|entry| self.entry(*entry))
     }
 
     pub(crate) fn last(&self) -> Option<OffsetEntry> {
-        self.offsets.last().map(|entry| self.entry(*entry))
+        self.offsets.last().map(|entry| self.entry(entry))
     }
 
     pub(crate) fn last_time(&self) -> Option<TimeEntry> {
-        let (timestamp, relative) = *self.times.last()?;
-        Some(TimeEntry {
+        self.times.last().map(|entry| self.time_entry(entry))
+    }
+
+    fn time_entry(&self, (timestamp, relative): (i64, u32)) -> TimeEntry {
+        TimeEntry {
             timestamp,
             offset: self.base_offset + i64::from(relative),
-        })
+        }
     }
 
     fn entry(&self, (offset, position): (u32, u32)) -> OffsetEntry {
@@ -142,72 +155,73 @@ impl ActiveIndex {
         })
     }
 
-    /// The last entry that is older than `timestamp`.
-    pub(crate) fn find_time(&self, timestamp: i64) -> Option<TimeEntry> {
-        let at = self.times.partition_point(|(entry, _)| *entry < timestamp);
-        let (timestamp, relative) = *self.times.get(at.checked_sub(1)?)?;
-        Some(TimeEntry {
-            timestamp,
-            offset: self.base_offset + i64::from(relative),
-        })
+    /// The last entry that is older than `timestamp`. An error means that only the `.timeindex` has the answer.
+    pub(crate) fn find_time(&self, timestamp: i64) -> Result<Option<TimeEntry>, ReleasedEntries> {
+        let entry = self.times.find_last(|(entry, _)| entry < timestamp)?;
+        Ok(entry.map(|entry| self.time_entry(entry)))
     }
 
     pub(crate) fn is_full(&self, index_bytes_max: u32) -> bool {
         let max = usize::try_from(index_bytes_max).unwrap_or(usize::MAX);
-        self.offsets.len() >= (max / OFFSET_ENTRY_LEN).max(1)
-            || self.times.len() >= (max / TIME_ENTRY_LEN).max(1)
+        self.offsets.count() >= (max / OFFSET_ENTRY_LEN).max(1)
+            || self.times.count() >= (max / TIME_ENTRY_LEN).max(1)
+    }
+
+    /// If not, the index must be [reloaded](Self::reloaded) before it is truncated to `offset`.
+    pub(crate) fn can_truncate(&self, offset: Offset) -> bool {
+        let relative = offset - self.base_offset;
+        self.offsets.can_truncate(relative) && self.times.can_truncate(relative)
     }
 
     /// Drops all entries at or after `offset`, the segment's new end.
     pub(crate) fn truncate(&mut self, offset: Offset) {
-        let relative = offset - self.base_offset;
-        self.offsets.truncate(
-            self.offsets
-                .partition_point(|(entry, _)| i64::from(*entry) < relative),
-        );
-        self.times.truncate(
-            self.times
-                .iter()
-                .take_while(|(_, entry)| i64::from(*entry) < relative)
-                .count(),
-        );
-        self.offsets_persisted = self.offsets_persisted.min(self.offsets.len());
-        self.times_persisted = self.times_persisted.min(self.times.len());
-        let last = self
-            .times
-            .last()
-            .map(|(timestamp, entry)| (*timestamp, i64::from(*entry)));
-        let (timestamp, relative) = last.unwrap_or((-1, -1 - self.base_offset));
-        self.max_timestamp = timestamp;
-        self.max_timestamp_offset = self.base_offset + relative;
+        self.offsets.truncate(offset - self.base_offset);
+        self.times.truncate(offset - self.base_offset);
+        (self.max_timestamp, self.max_timestamp_offset) = self
+            .last_time()
+            .map_or((-1, -1), |last| (last.timestamp, last.offset));
         self.bytes_since_entry = 0;
     }
 
     /// Entries that the files lack, of the offset index and of the time index.
     pub(crate) fn unpersisted(&self) -> (Vec<u8>, Vec<u8>) {
-        let offsets = self.offsets.get(self.offsets_persisted..).unwrap_or_default();
-        let times = self.times.get(self.times_persisted..).unwrap_or_default();
-        let mut offset_bytes = Vec::with_capacity(offsets.len() * OFFSET_ENTRY_LEN);
-        for (offset, position) in offsets {
-            offset_bytes.put_u32(*offset);
-            offset_bytes.put_u32(*position);
-        }
-        (offset_bytes, time_bytes(times))
+        (self.offsets.unpersisted(), self.times.unpersisted())
+    }
+
+    /// Where these entries belong in the two files.
+    pub(crate) fn persisted_len(&self) -> (usize, usize) {
+        (self.offsets.persisted_len(), self.times.persisted_len())
     }
 
     pub(crate) fn has_unpersisted(&self) -> bool {
-        self.offsets.len() > self.offsets_persisted
+        self.offsets.has_unpersisted()
     }
 
-    /// The whole `.timeindex`.
-    pub(crate) fn all_times(&self) -> Vec<u8> {
-        time_bytes(&self.times)
+    /// The checksum of the whole `.timeindex`.
+    pub(crate) fn times_crc(&self) -> u32 {
+        self.times.crc()
     }
 
+    /// Records that these bytes were appended to the files, and [releases](Self::release) their entries.
     pub(crate) fn mark_persisted(&mut self, offset_bytes: usize, time_bytes: usize) {
-        self.offsets_persisted =
-            (self.offsets_persisted + offset_bytes / OFFSET_ENTRY_LEN).min(self.offsets.len());
-        self.times_persisted = (self.times_persisted + time_bytes / TIME_ENTRY_LEN).min(self.times.len());
+        self.offsets.mark_persisted(offset_bytes);
+        self.times.mark_persisted(time_bytes);
+        self.release();
+    }
+
+    /// Removes the entries that the files have from memory, except the last one of each.
+    pub(crate) fn release(&mut self) {
+        self.offsets.release();
+        self.times.release();
+    }
+
+    /// The same index with all entries in memory, given the contents of its files. `None` if they are damaged.
+    pub(crate) fn reloaded(&self, offset_bytes: &[u8], time_bytes: &[u8]) -> Option<Self> {
+        Some(ActiveIndex {
+            offsets: self.offsets.reloaded(offset_bytes)?,
+            times: self.times.reloaded(time_bytes)?,
+            ..*self
+        })
     }
 
     /// Loads entries from the files as long as they rise and stay below `end` in offset and position. The caller adds
@@ -230,7 +244,7 @@ impl ActiveIndex {
             if !rises || entry.offset >= end.offset || entry.position >= end.position {
                 break;
             }
-            index.offsets.push((offset, position));
+            index.offsets.push_persisted((offset, position));
         }
         let mut at = time_bytes;
         while let (Ok(timestamp), Ok(offset)) = (at.try_get_i64(), at.try_get_u32()) {
@@ -244,31 +258,20 @@ impl ActiveIndex {
             if !rises || timestamp < 0 {
                 return ActiveIndex::new(base_offset);
             }
-            index.times.push((timestamp, offset));
+            index.times.push_persisted((timestamp, offset));
         }
-        if let Some((timestamp, offset)) = index.times.last() {
-            index.max_timestamp = *timestamp;
-            index.max_timestamp_offset = base_offset + i64::from(*offset);
+        if let Some(last) = index.last_time() {
+            (index.max_timestamp, index.max_timestamp_offset) = (last.timestamp, last.offset);
         }
-        index.offsets_persisted = index.offsets.len();
-        index.times_persisted = index.times.len();
         index
     }
 }
 
-fn time_bytes(times: &[(i64, u32)]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(times.len() * TIME_ENTRY_LEN);
-    for (timestamp, offset) in times {
-        bytes.put_i64(*timestamp);
-        bytes.put_u32(*offset);
-    }
-    bytes
-}
-
-/// Like [`ActiveIndex::find_last`], in a sealed segment's `.index`. Searches the file, without loading it.
+/// Like [`ActiveIndex::find_last`], in the first `len` bytes of an `.index`. Searches the file, without loading it.
 pub(crate) fn find_in_file(
     file: &dyn StorageFile,
     base_offset: Offset,
+    len: u64,
     is_before: impl Fn(OffsetEntry) -> bool,
 ) -> io::Result<Option<OffsetEntry>> {
     let read = |n: u64| -> io::Result<OffsetEntry> {
@@ -281,7 +284,7 @@ pub(crate) fn find_in_file(
             position: u64::from(position),
         })
     };
-    let (mut low, mut high) = (0, file.size()? / OFFSET_ENTRY_LEN as u64);
+    let (mut low, mut high) = (0, file.size()?.min(len) / OFFSET_ENTRY_LEN as u64);
     let mut found = None;
     while low < high {
         let middle = low + (high - low) / 2;
@@ -296,7 +299,7 @@ pub(crate) fn find_in_file(
     Ok(found)
 }
 
-/// All entries of a sealed segment's `.timeindex`. `None` if they do not rise.
+/// The entries in these bytes of a `.timeindex`. `None` if they do not rise.
 pub(crate) fn parse_times(mut bytes: &[u8], base_offset: Offset, end: Offset) -> Option<Vec<TimeEntry>> {
     if !bytes.len().is_multiple_of(TIME_ENTRY_LEN) {
         return None;
@@ -326,29 +329,23 @@ mod tests {
         for i in 0..50i64 {
             index.record(100 + i, u64::try_from(i).unwrap() * 100, 100, 1_000 + i, 250);
         }
-        assert_eq!(index.find(102), None);
+        let find = |target| index.find_last(|entry| entry.offset <= target);
+        let first = IndexLookup::Entry(Some(OffsetEntry {
+            offset: 103,
+            position: 300,
+        }));
         assert_eq!(
-            index.find(103),
-            Some(OffsetEntry {
-                offset: 103,
-                position: 300
-            })
-        );
-        assert_eq!(
-            index.find(105),
-            Some(OffsetEntry {
-                offset: 103,
-                position: 300
-            })
+            [102, 103, 105].map(find),
+            [IndexLookup::Entry(None), first, first]
         );
         assert_eq!(
             index.find_time(1_004),
-            Some(TimeEntry {
+            Ok(Some(TimeEntry {
                 timestamp: 1_003,
                 offset: 103
-            })
+            }))
         );
-        assert_eq!(index.find_time(1_003), None);
+        assert_eq!(index.find_time(1_003), Ok(None));
         let (offsets, times) = index.unpersisted();
         let end = OffsetEntry {
             offset: 110,
@@ -369,15 +366,47 @@ mod tests {
     }
 
     #[test]
+    fn persisted_entries_leave_the_memory() {
+        let (mut index, mut whole) = (ActiveIndex::new(0), ActiveIndex::new(0));
+        let (mut offset_file, mut time_file) = (Vec::new(), Vec::new());
+        for n in 0..1_000u32 {
+            for index in [&mut index, &mut whole] {
+                index.record(n.into(), u64::from(n) * 100, 100, n.into(), 0);
+            }
+            if n % 10 == 9 {
+                assert_eq!(index.persisted_len(), (offset_file.len(), time_file.len()));
+                let (offsets, times) = index.unpersisted();
+                index.mark_persisted(offsets.len(), times.len());
+                offset_file.extend(offsets);
+                time_file.extend(times);
+            }
+            assert!(index.offsets.in_memory().len() <= 10 && index.times.in_memory().len() <= 10);
+        }
+        assert_eq!((offset_file.clone(), time_file.clone()), whole.unpersisted());
+        assert_eq!(index.times_crc(), crc32c::crc32c(&time_file));
+        assert!(index.is_full(999 * 12) && !index.is_full(1_000 * 12));
+        assert_eq!(
+            index.find_last(|entry| entry.offset <= 998),
+            IndexLookup::File { len: 998 * 8 }
+        );
+        assert!(index.can_truncate(1_000) && !index.can_truncate(999));
+        let reloaded = index.reloaded(&offset_file, &time_file).unwrap();
+        assert!(reloaded.entries().eq(whole.entries()));
+        assert_eq!(reloaded.persisted_len(), index.persisted_len());
+        time_file[20] ^= 1;
+        assert!(index.reloaded(&offset_file, &time_file).is_none());
+    }
+
+    #[test]
     fn damaged_files_load_up_to_the_damage() {
         let end = OffsetEntry {
             offset: i64::MAX,
             position: u64::MAX,
         };
         let index = ActiveIndex::load(0, &[0; 64], &[], end);
-        assert_eq!(index.offsets, [(0, 0)]);
+        assert_eq!(index.offsets.in_memory(), [(0, 0)]);
         let index = ActiveIndex::load(0, &[0; 64], &[0xff; 60], end);
-        assert!(index.offsets.is_empty() && index.times.is_empty());
+        assert!(index.last().is_none() && index.last_time().is_none());
         assert_eq!(parse_times(&[0; 24], 0, 10), None);
         assert_eq!(parse_times(&[0; 13], 0, 10), None);
     }

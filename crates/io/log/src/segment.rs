@@ -8,7 +8,7 @@ use strom_types::{Offset, TopicIdPartition};
 
 use crate::aborted::AbortedIndex;
 use crate::checksummed_text::{number, value, verified_lines, with_checksum};
-use crate::index::{ActiveIndex, TimeEntry};
+use crate::index::{ActiveIndex, IndexLookup, OffsetEntry, TimeEntry};
 use crate::storage::StorageFile;
 
 /// The kinds of a segment's files, which differ in their suffix.
@@ -104,7 +104,7 @@ pub(crate) struct Segment {
     pub(crate) file: Option<Arc<dyn StorageFile>>,
     /// Whether the file may have allocated disk space behind its end.
     pub(crate) is_preallocated: bool,
-    /// In memory until the segment is sealed, which completes its index files.
+    /// Present until the segment is sealed, which completes its index files.
     pub(crate) index: Option<Box<ActiveIndex>>,
     pub(crate) aborted: AbortedIndex,
     /// Timestamp of the first batch, from which `segment.ms` counts.
@@ -167,6 +167,17 @@ impl Segment {
         indexed.max(self.unindexed_ms)
     }
 
+    /// Looks for the last index entry of those at the front for which `is_before` holds. Reads no file.
+    pub(crate) fn look_up_last(&self, is_before: impl Fn(OffsetEntry) -> bool) -> IndexLookup {
+        let index = self.index.as_ref();
+        index.map_or(IndexLookup::WHOLE_FILE, |index| index.find_last(is_before))
+    }
+
+    /// The same for the last entry at or below `target`.
+    pub(crate) fn look_up(&self, target: Offset) -> IndexLookup {
+        self.look_up_last(|entry| entry.offset <= target)
+    }
+
     /// Adds a batch at the end.
     pub(crate) fn record(&mut self, header: &BatchHeader, interval: u64) {
         let (len, timestamp) = (header.total_len() as u64, header.max_timestamp);
@@ -220,7 +231,7 @@ impl Seal {
     pub(crate) fn of(
         partition: TopicIdPartition,
         segment: &Segment,
-        times: &[u8],
+        times_crc: u32,
         aborted: &[u8],
         end_offset: Offset,
     ) -> Self {
@@ -232,7 +243,7 @@ impl Seal {
             origin: segment.first_batch_crc.map(origin),
             log_bytes: Some(segment.size),
             end_offset: Some(end_offset),
-            times_crc: crc32c::crc32c(times),
+            times_crc,
             aborted_crc: crc32c::crc32c(aborted),
         }
     }

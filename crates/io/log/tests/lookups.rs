@@ -1,4 +1,4 @@
-//! Lookups by time or offset read index files of old segments without blocking appends.
+//! Lookups by time or offset read index files without blocking appends.
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;
@@ -29,23 +29,33 @@ fn opened(disk: &GatedStorage) -> (Arc<LogDir>, [Arc<Log>; 2]) {
     (Arc::new(dir), logs)
 }
 
-fn stored() -> GatedStorage {
+fn stored(segment_bytes: u32) -> GatedStorage {
     let disk = GatedStorage::default();
     let (dir, [log, _]) = opened(&disk);
+    log.set_config(LogConfig {
+        segment_bytes,
+        ..small()
+    });
     for n in 0..RECORDS {
         log.append_as_leader(batch(1, 300, n * 1_000, 3), lead(0))
             .unwrap();
         write_and_flush(&dir);
     }
-    assert!(log.extent().segments >= 4);
+    assert_eq!(log.extent().segments >= 4, segment_bytes == small().segment_bytes);
     dir.close(BrokerEpoch(1)).unwrap();
     disk
 }
 
 /// While `look_up` opens a file whose name ends with `suffix`, both logs accept records and make them durable.
 fn assert_holds_up_nobody(suffix: &'static str, look_up: impl Fn(&Log)) {
-    let disk = stored();
-    let (dir, logs) = opened(&disk);
+    // In a complete segment, and in the active one.
+    for segment_bytes in [small().segment_bytes, 1 << 20] {
+        assert_appends_continue(&stored(segment_bytes), suffix, &look_up);
+    }
+}
+
+fn assert_appends_continue(disk: &GatedStorage, suffix: &'static str, look_up: impl Fn(&Log)) {
+    let (dir, logs) = opened(disk);
     logs.iter().for_each(|log| log.preload().unwrap());
     let (done, is_done) = channel();
     let others = logs.clone();
@@ -74,7 +84,7 @@ fn lookups_by_time_block_no_appends() {
         let found = log.offset_for_timestamp(4_500, RECORDS).unwrap();
         assert_eq!(found, Some((5_000, 5)));
     });
-    assert_holds_up_nobody(".timeindex", |log| {
+    assert_appends_continue(&stored(small().segment_bytes), ".timeindex", |log| {
         let found = log.max_timestamp_offset(RECORDS).unwrap();
         assert_eq!(found, Some((11_000, 11)));
     });
@@ -92,7 +102,7 @@ fn lookups_by_offset_block_no_appends() {
 
 #[test]
 fn a_repeated_lookup_reads_only_the_segment_with_the_timestamp() {
-    let disk = stored();
+    let disk = stored(small().segment_bytes);
     let (_dir, [log, _]) = opened(&disk);
     log.preload().unwrap();
     let look_up = || {

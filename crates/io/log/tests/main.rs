@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests damage files")]
 #![allow(clippy::unwrap_used)]
 
+mod active_index;
 mod basics;
 mod compaction;
 mod compaction_model;

@@ -124,7 +124,7 @@ impl<'a> SegmentWriter<'a> {
         let seal = Seal::of(
             self.pass.log.id(),
             &self.segment,
-            &times,
+            index.times_crc(),
             txn_index.as_deref().unwrap_or_default(),
             end_offset,
         );

@@ -191,7 +191,7 @@ impl DamagedLogFiles<'_> {
         let open = |kind: SegmentFile| storage.open(&kind.path(path, base), false);
         let file = open(SegmentFile::Log).map_err(failed)?;
         let entry = open(SegmentFile::OffsetIndex)
-            .and_then(|index| find_in_file(&*index, base, |entry| entry.offset <= offsets.start));
+            .and_then(|index| find_in_file(&*index, base, u64::MAX, |entry| entry.offset <= offsets.start));
         let position = entry.ok().flatten().map_or(0, |entry| entry.position);
         let size = file.size().map_err(failed)?;
         let read = |position, len| file.read_at(position, len).map(Bytes::from);

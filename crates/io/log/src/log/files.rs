@@ -17,7 +17,10 @@ use super::{Log, LogState, Phase};
 use crate::batch_reader::BatchReader;
 use crate::error::LogError;
 use crate::format::log_checkpoint::CheckpointEntry;
-use crate::index::{ActiveIndex, INDEX_BYTES_MAX, OffsetEntry, TimeEntry, find_in_file, parse_times};
+use crate::index::{
+    ActiveIndex, INDEX_BYTES_MAX, IndexLookup, OffsetEntry, ReleasedEntries, TimeEntry, find_in_file,
+    parse_times,
+};
 use crate::partition_dirs::create_partition;
 use crate::segment::{SEAL_BYTES_MAX, Seal, Segment, SegmentFile};
 use crate::storage::{StorageFile, read_file, remove_file_if_exists};
@@ -172,10 +175,20 @@ impl LogFiles {
         }
     }
 
-    /// The last entry at or below `target` in the index file of a sealed segment. Reads from the disk.
-    pub(super) fn find_in_index_file(&self, base_offset: Offset, target: Offset) -> Option<OffsetEntry> {
-        let file = self.index_file(base_offset)?;
-        find_in_file(&*file, base_offset, |entry| entry.offset <= target).ok()?
+    /// Completes a lookup of the last index entry at or below `target`. May read from the disk.
+    pub(super) fn find_entry(
+        &self,
+        base_offset: Offset,
+        lookup: IndexLookup,
+        target: Offset,
+    ) -> Option<OffsetEntry> {
+        match lookup {
+            IndexLookup::Entry(entry) => entry,
+            IndexLookup::File { len } => {
+                let file = self.index_file(base_offset)?;
+                find_in_file(&*file, base_offset, len, |entry| entry.offset <= target).ok()?
+            }
+        }
     }
 
     pub(super) fn index_file(&self, base_offset: Offset) -> Option<Arc<dyn StorageFile>> {
@@ -193,25 +206,36 @@ impl LogFiles {
     /// The entries of a sealed segment's time index. `None` if the file is missing or damaged.
     pub(super) fn times_of(&self, base_offset: Offset, end: Offset) -> Option<Vec<TimeEntry>> {
         let seal = self.read_seal(base_offset)?;
-        let path = SegmentFile::TimeIndex.path(&self.path, base_offset);
-        let bytes = read_file(&*self.dir.storage, &path, INDEX_BYTES_MAX).ok()??;
+        let bytes = self.read_index(SegmentFile::TimeIndex, base_offset);
         if crc32c::crc32c(&bytes) != seal.times_crc || bytes.is_empty() {
             return None;
         }
         parse_times(&bytes, base_offset, end)
     }
 
+    /// The same for the entries of an active segment that have left the memory.
+    pub(super) fn released_times(&self, base: Offset, released: ReleasedEntries) -> Option<Vec<TimeEntry>> {
+        let bytes = self.read_index(SegmentFile::TimeIndex, base);
+        parse_times(released.verified(&bytes)?, base, Offset::MAX)
+    }
+
+    /// The contents of an index file. Empty if it cannot be read.
+    pub(super) fn read_index(&self, kind: SegmentFile, base: Offset) -> Vec<u8> {
+        let bytes = read_file(&*self.dir.storage, &kind.path(&self.path, base), INDEX_BYTES_MAX);
+        bytes.ok().flatten().unwrap_or_default()
+    }
+
+    /// An active segment's index with all entries in memory. `None` if its files are damaged or cannot be read.
+    pub(super) fn reload_index(&self, base: Offset, index: &ActiveIndex) -> Option<ActiveIndex> {
+        let read = |kind| self.read_index(kind, base);
+        index.reloaded(&read(SegmentFile::OffsetIndex), &read(SegmentFile::TimeIndex))
+    }
+
     /// Loads the segment's index up to `end`. The caller adds the batches after the last entry again. If the newest
     /// timestamp is not that of a batch, the result is empty: with a wrong timestamp, retention would delete records
     /// too early or keep them for years.
     pub(super) fn load_index(&self, base: Offset, end: OffsetEntry) -> ActiveIndex {
-        let read = |kind: SegmentFile| {
-            let path = kind.path(&self.path, base);
-            read_file(&*self.dir.storage, &path, INDEX_BYTES_MAX)
-                .ok()
-                .flatten()
-                .unwrap_or_default()
-        };
+        let read = |kind| self.read_index(kind, base);
         let index = ActiveIndex::load(
             base,
             &read(SegmentFile::OffsetIndex),
@@ -228,7 +252,10 @@ impl LogFiles {
     /// Whether the last entry of the time index matches a batch.
     fn has_newest_timestamp(&self, base: Offset, index: &ActiveIndex) -> bool {
         let newest = index.last_time();
-        let from = newest.and_then(|newest| index.find(newest.offset));
+        let from = newest.and_then(|newest| {
+            let lookup = index.find_last(|entry| entry.offset <= newest.offset);
+            self.find_entry(base, lookup, newest.offset)
+        });
         let path = SegmentFile::Log.path(&self.path, base);
         let file = self.dir.storage.open(&path, false);
         let Ok((size, file)) = file.and_then(|file| Ok((file.size()?, file))) else {

@@ -7,9 +7,9 @@ use strom_types::Offset;
 
 use super::{IoGuard, LogFiles};
 use crate::error::LogError;
-use crate::index::{ActiveIndex, INDEX_BYTES_MAX, OFFSET_ENTRY_LEN};
+use crate::index::{ActiveIndex, OFFSET_ENTRY_LEN};
 use crate::segment::{Seal, SegmentFile};
-use crate::storage::{read_file, replace_file};
+use crate::storage::replace_file;
 
 pub(super) struct IndexCheck {
     base_offset: Offset,
@@ -24,9 +24,7 @@ pub(super) struct IndexCheck {
 
 impl IndexCheck {
     pub(super) fn new(files: &LogFiles, base_offset: Offset, interval_bytes: u32) -> Self {
-        let path = SegmentFile::OffsetIndex.path(&files.path, base_offset);
-        let found = read_file(&*files.dir.storage, &path, INDEX_BYTES_MAX);
-        let rest = bytes::Bytes::from(found.ok().flatten().unwrap_or_default());
+        let rest = bytes::Bytes::from(files.read_index(SegmentFile::OffsetIndex, base_offset));
         IndexCheck {
             base_offset,
             had_entries: !rest.is_empty(),

@@ -17,7 +17,7 @@ use strom_types::Offset;
 use super::read_file::{Plan, PlanStart};
 use super::{Log, LogFiles, LogState};
 use crate::error::ReadError;
-use crate::index::{OffsetEntry, find_in_file};
+use crate::index::{IndexLookup, OffsetEntry, find_in_file};
 use crate::storage::StorageFile;
 
 /// Fewer bytes are cheaper to copy.
@@ -99,7 +99,7 @@ impl LendingLog<'_> {
         let Some(plan) = self.log.files.plan(&mut state, wanted, true)? else {
             return Ok(None);
         };
-        let entries = plan.entries_in_memory(&state);
+        let limit = plan.look_up_limit(&state);
         drop(state);
         // Saves the search in the index for a consumer that reads old segments for the first time.
         if let PlanStart::Exact(start) = plan.start
@@ -107,7 +107,7 @@ impl LendingLog<'_> {
         {
             return Ok(None);
         }
-        let entries = entries.or_else(|| plan.entries_in_file(&self.log.files));
+        let entries = plan.entries(&self.log.files, limit);
         let Some(chunk) = entries.and_then(|(start, limit)| plan.select(start, limit)) else {
             return Ok(None);
         };
@@ -123,25 +123,30 @@ impl LendingLog<'_> {
 }
 
 impl Plan {
-    /// Where to look for the first batch, and the last entry that the read may reach. `None` for a sealed segment.
-    fn entries_in_memory(&self, state: &LogState) -> Option<(PlanStart, Option<OffsetEntry>)> {
-        let index = state.segment_index(self.segment_base)?;
-        Some((
-            self.start,
-            index.find_last(|entry| self.includes(self.start.position(), entry)),
-        ))
+    /// Looks in memory for the last entry that the read may reach.
+    fn look_up_limit(&self, state: &LogState) -> IndexLookup {
+        let segment = state
+            .segment_at(self.segment_base)
+            .and_then(|at| state.segments.get(at));
+        segment.map_or(IndexLookup::Entry(None), |segment| {
+            segment.look_up_last(|entry| self.includes(self.start.position(), entry))
+        })
     }
 
-    /// The same for a sealed segment.
-    fn entries_in_file(&self, files: &LogFiles) -> Option<(PlanStart, Option<OffsetEntry>)> {
+    /// Where to look for the first batch, and the last entry that the read may reach. May read the index file.
+    fn entries(&self, files: &LogFiles, limit: IndexLookup) -> Option<(PlanStart, Option<OffsetEntry>)> {
+        let len = match (self.start, limit) {
+            (PlanStart::IndexFile { len }, _) | (_, IndexLookup::File { len }) => len,
+            (start, IndexLookup::Entry(limit)) => return Some((start, limit)),
+        };
         let (file, base) = (files.index_file(self.segment_base)?, self.segment_base);
         let start = match self.start {
-            PlanStart::IndexFile => PlanStart::Entry(
-                find_in_file(&*file, base, |entry| entry.offset <= self.read_range.from).ok()?,
+            PlanStart::IndexFile { .. } => PlanStart::Entry(
+                find_in_file(&*file, base, len, |entry| entry.offset <= self.read_range.from).ok()?,
             ),
             start => start,
         };
-        let limit = find_in_file(&*file, base, |entry| self.includes(start.position(), entry));
+        let limit = find_in_file(&*file, base, len, |entry| self.includes(start.position(), entry));
         Some((start, limit.ok()?))
     }
 

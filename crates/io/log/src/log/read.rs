@@ -10,6 +10,7 @@ use super::read_file::{Plan, PlanStart, ReadOutcome};
 use super::{Log, LogFiles, LogState, Phase};
 use crate::config::{ReadChunk, TailChunk};
 use crate::error::{LogError, ReadError};
+use crate::index::IndexLookup;
 use crate::segment::LogPosition;
 use crate::walk::ReadRange;
 
@@ -174,10 +175,10 @@ impl LogFiles {
         } else if !use_index {
             PlanStart::Entry(None)
         } else {
-            let index = segment.index.as_ref();
-            index.map_or(PlanStart::IndexFile, |index| {
-                PlanStart::Entry(index.find(read_range.from))
-            })
+            match segment.look_up(read_range.from) {
+                IndexLookup::Entry(entry) => PlanStart::Entry(entry),
+                IndexLookup::File { len } => PlanStart::IndexFile { len },
+            }
         };
         let is_unchecked = segment.index.is_none() && !segment.is_file_checked;
         Ok(Some(Plan {

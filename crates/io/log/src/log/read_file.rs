@@ -11,7 +11,7 @@ use strom_types::Offset;
 use super::LogFiles;
 use super::first_batch::{OTHER_RECORDS, has_other_records};
 use crate::error::LogError;
-use crate::index::OffsetEntry;
+use crate::index::{IndexLookup, OffsetEntry};
 use crate::storage::StorageFile;
 use crate::walk::{ReadRange, Selection, Stop, select};
 
@@ -44,8 +44,8 @@ pub(super) enum PlanStart {
     Exact(u64),
     /// At the position from an index entry, which is checked. Without an entry, at the start of the file.
     Entry(Option<OffsetEntry>),
-    /// At an entry that has to be looked up in the segment's index file.
-    IndexFile,
+    /// At an entry that has to be looked up in the first `len` bytes of the segment's index file.
+    IndexFile { len: u64 },
 }
 
 impl PlanStart {
@@ -53,7 +53,7 @@ impl PlanStart {
     pub(super) fn position(self) -> u64 {
         match self {
             PlanStart::Exact(position) | PlanStart::Entry(Some(OffsetEntry { position, .. })) => position,
-            PlanStart::Entry(None) | PlanStart::IndexFile => 0,
+            PlanStart::Entry(None) | PlanStart::IndexFile { .. } => 0,
         }
     }
 }
@@ -76,8 +76,9 @@ impl LogFiles {
         let (mut hint, mut floor, slack) = match plan.start {
             PlanStart::Exact(_) => (None, plan.read_range.from, 0),
             PlanStart::Entry(entry) => (entry, plan.segment_base, INDEX_SLACK_BYTES),
-            PlanStart::IndexFile => {
-                let entry = self.find_in_index_file(plan.segment_base, plan.read_range.from);
+            PlanStart::IndexFile { len } => {
+                let entry =
+                    self.find_entry(plan.segment_base, IndexLookup::File { len }, plan.read_range.from);
                 (entry, plan.segment_base, INDEX_SLACK_BYTES)
             }
         };
@@ -224,7 +225,7 @@ fn first_wrong_crc(buffer: &[u8], batches: Range<usize>) -> Option<usize> {
 /// If an index was used, it may be the cause.
 fn bad(plan: &Plan, what: String) -> ReadOutcome {
     match plan.start {
-        PlanStart::Entry(Some(_)) | PlanStart::IndexFile => ReadOutcome::BadIndex,
+        PlanStart::Entry(Some(_)) | PlanStart::IndexFile { .. } => ReadOutcome::BadIndex,
         PlanStart::Entry(None) | PlanStart::Exact(_) => ReadOutcome::Damaged(what),
     }
 }

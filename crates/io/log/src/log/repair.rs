@@ -19,10 +19,10 @@ use super::{Log, LogState, Phase, wall_now};
 use crate::batch_reader::BatchOrder;
 use crate::epoch_cache::EpochCache;
 use crate::error::LogError;
-use crate::index::{ActiveIndex, INDEX_BYTES_MAX, OffsetEntry};
+use crate::index::{ActiveIndex, OffsetEntry};
 use crate::intact_batches::visit_intact;
 use crate::segment::SegmentFile;
-use crate::storage::{read_file, replace_file, write_all_at};
+use crate::storage::{replace_file, write_all_at};
 
 /// The bytes between two intact batches of a segment. It can include intact batches up to the next index entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -317,11 +317,10 @@ impl LogRepair<'_> {
         drop(state);
         // Readers must get the bytes that this scan checks.
         cached.drop_from_page_cache(0..end.position);
-        let index = index.map(|index| *index).unwrap_or_else(|| {
-            let path = SegmentFile::OffsetIndex.path(&files.path, base);
-            let bytes = read_file(&*files.dir.storage, &path, INDEX_BYTES_MAX);
-            ActiveIndex::load(base, &bytes.ok().flatten().unwrap_or_default(), &[], end)
-        });
+        let index = match index {
+            Some(index) => files.reload_index(base, &index).unwrap_or(*index),
+            None => ActiveIndex::load(base, &files.read_index(SegmentFile::OffsetIndex, base), &[], end),
+        };
         let file = files
             .dir
             .storage

@@ -114,10 +114,9 @@ impl Replay<'_> {
         file: &dyn StorageFile,
         target: Offset,
     ) -> Option<(u64, BatchHeader)> {
-        let entry = match &segment.index {
-            Some(index) => index.find(target)?,
-            None => self.files.find_in_index_file(segment.base_offset, target)?,
-        };
+        let entry = self
+            .files
+            .find_entry(segment.base_offset, segment.look_up(target), target)?;
         let bytes = file.read_at(entry.position, HEADER_LEN).ok()?;
         let header = BatchHeader::parse(&bytes).ok()?;
         (header.last_offset() == entry.offset).then_some((entry.position, header))

@@ -78,7 +78,7 @@ impl SegmentSealer<'_> {
                 Some((segment, index, next)) if complete => Seal::of(
                     self.log.files.id,
                     segment,
-                    &index.all_times(),
+                    index.times_crc(),
                     &aborted::encode(segment.aborted.in_memory().unwrap_or_default()),
                     next.base_offset,
                 ),
@@ -106,7 +106,7 @@ impl SegmentSealer<'_> {
         Ok(())
     }
 
-    /// Appends missing entries to the index files. The index stays in memory.
+    /// Appends missing entries to the index files, and removes them from memory.
     pub(super) fn persist_index(&self, segment_base: Offset) -> Result<(), LogError> {
         let (offsets, times, at) = {
             let state = self.log.state.lock();
@@ -114,7 +114,7 @@ impl SegmentSealer<'_> {
                 return Ok(());
             };
             let (offsets, times) = index.unpersisted();
-            (offsets, times, (index.offsets_persisted, index.times_persisted))
+            (offsets, times, index.persisted_len())
         };
         let place = |kind, bytes: &[u8], at: usize| -> io::Result<()> {
             let path = SegmentFile::path(kind, &self.log.files.path, segment_base);
@@ -126,18 +126,8 @@ impl SegmentSealer<'_> {
             }
             write_all_at(&*file, bytes, at)
         };
-        let written = place(
-            SegmentFile::OffsetIndex,
-            &offsets,
-            at.0 * crate::index::OFFSET_ENTRY_LEN,
-        )
-        .and_then(|()| {
-            place(
-                SegmentFile::TimeIndex,
-                &times,
-                at.1 * crate::index::TIME_ENTRY_LEN,
-            )
-        });
+        let written = place(SegmentFile::OffsetIndex, &offsets, at.0)
+            .and_then(|()| place(SegmentFile::TimeIndex, &times, at.1));
         written.map_err(|error| self.log.files.io_error("write index of", segment_base, error))?;
         let mut state = self.log.state.lock();
         if let Some(index) = state.segment_index_mut(segment_base) {

@@ -64,10 +64,9 @@ impl SnapshotCheck<'_> {
     fn batch_at(&self, target: Offset) -> Option<BatchHeader> {
         let at = self.state.segment_at(target).filter(|_| target < self.offset)?;
         let segment = self.state.segments.get(at)?;
-        let entry = match &segment.index {
-            Some(index) => index.find(target),
-            None => self.files.find_in_index_file(segment.base_offset, target),
-        };
+        let entry = self
+            .files
+            .find_entry(segment.base_offset, segment.look_up(target), target);
         let path = SegmentFile::Log.path(&self.files.path, segment.base_offset);
         let file = self.files.dir.storage.open(&path, false).ok()?;
         let bytes = entry.map_or(0, |entry| entry.position)..segment.size.min(file.size().ok()?);

@@ -9,7 +9,7 @@ use strom_types::Offset;
 
 use super::{Log, LogState};
 use crate::error::{LogError, ReadError};
-use crate::index::TimeEntry;
+use crate::index::{OffsetEntry, ReleasedEntries, TimeEntry};
 use crate::retention::UnknownTimestamp;
 use crate::segment::NewestTimestamp;
 use crate::storage::StorageFile;
@@ -95,7 +95,7 @@ impl TimestampLookup<'_> {
             return Ok(header.and_then(Result::ok).map(|header| timestamp(&header)));
         }
         loop {
-            let (file, base, indexed, next_segment, layout) = {
+            let (file, base, lookup, next_segment, layout) = {
                 let mut state = self.log.opened()?;
                 let layout = state.layout();
                 let at = state.segment_at(from).unwrap_or(0);
@@ -103,11 +103,12 @@ impl TimestampLookup<'_> {
                 let Some(segment) = state.segments.get_mut(at) else {
                     return Ok(None);
                 };
-                let indexed = segment.index.as_ref().map(|index| index.find(from));
+                let lookup = segment.look_up(from);
                 let file = self.log.files.segment_file(segment)?;
-                (file, segment.base_offset, indexed, next_segment, layout)
+                (file, segment.base_offset, lookup, next_segment, layout)
             };
-            let entry = indexed.unwrap_or_else(|| self.log.files.find_in_index_file(base, from));
+            let entry = self.log.files.find_entry(base, lookup, from);
+            let entry = entry.filter(|entry| matches_batch(&*file, *entry));
             let header = first_header(&*file, entry.map_or(0, |entry| entry.position), from);
             if self.log.state.lock().layout() != layout {
                 continue;
@@ -165,15 +166,18 @@ impl TimestampLookup<'_> {
                 let state = self.log.opened()?;
                 (state.first_reaching(timestamp), state.layout())
             };
-            let (base, end) = match found {
+            let (base, times) = match found {
                 Ok(Reaching::From(offset)) => return Ok(offset),
-                Ok(Reaching::Sealed { base, end }) => (base, end),
+                Ok(Reaching::Sealed { base, end }) => (base, self.log.files.times_of(base, end)),
+                Ok(Reaching::Active { base, released }) => {
+                    (base, self.log.files.released_times(base, released))
+                }
                 Err(UnknownTimestamp(base)) => {
                     self.log.newest(base)?;
                     continue;
                 }
             };
-            let times = self.log.files.times_of(base, end).unwrap_or_default();
+            let times = times.unwrap_or_default();
             if self.log.state.lock().layout() == layout {
                 let before = times.partition_point(|entry| entry.timestamp < timestamp);
                 let entry = before.checked_sub(1).and_then(|at| times.get(at));
@@ -193,6 +197,11 @@ impl TimestampLookup<'_> {
             self.log.newest(base)?;
         }
     }
+}
+
+fn matches_batch(file: &dyn StorageFile, entry: OffsetEntry) -> bool {
+    let bytes = file.read_at(entry.position, HEADER_LEN).unwrap_or_default();
+    BatchHeader::parse(&bytes).is_ok_and(|header| header.last_offset() == entry.offset)
 }
 
 /// The header of the first batch at or after `position` that holds `from` or a later offset. Damage is ignored: the
@@ -227,6 +236,8 @@ enum Reaching {
     From(Offset),
     /// In this segment. Its time index has the details.
     Sealed { base: Offset, end: Offset },
+    /// In a segment that takes appends. These entries of its time index have the details.
+    Active { base: Offset, released: ReleasedEntries },
 }
 
 impl LogState {
@@ -237,8 +248,10 @@ impl LogState {
             match (&segment.index, segment.newest) {
                 _ if end <= self.offsets.start => {}
                 (Some(index), _) if index.max_timestamp >= timestamp || end == Offset::MAX => {
-                    let entry = index.find_time(timestamp);
-                    return Ok(Reaching::From(entry.map_or(base, |entry| entry.offset)));
+                    return Ok(match index.find_time(timestamp) {
+                        Ok(entry) => Reaching::From(entry.map_or(base, |entry| entry.offset)),
+                        Err(released) => Reaching::Active { base, released },
+                    });
                 }
                 (Some(_), _) => {}
                 (None, Some(NewestTimestamp::Record(newest))) if newest.timestamp < timestamp => {}

@@ -262,7 +262,11 @@ impl Truncation<'_> {
             return Ok(Box::new(ActiveIndex::new(base)));
         }
         let mut index = match state.segment_index(base) {
-            Some(index) => index.clone(),
+            Some(index) if index.can_truncate(end.offset) => index.clone(),
+            Some(index) => self.files.reload_index(base, index).unwrap_or_else(|| {
+                tracing::warn!(partition = %self.files.id, segment = base, "rebuilding a damaged index");
+                ActiveIndex::new(base)
+            }),
             None => {
                 let limit = OffsetEntry {
                     offset: end.offset,
@@ -272,15 +276,21 @@ impl Truncation<'_> {
             }
         };
         index.truncate(end.offset);
+        index.release();
         // Batches after the last entry may have the latest timestamp.
         let from = index.last().map_or(base, |entry| entry.offset);
+        let interval = u64::from(state.config.index_interval_bytes);
         self.files
             .replay()
-            .walk(state, from, end.offset, |_, _, _, header, _| {
-                if header.max_timestamp > index.max_timestamp {
-                    index.max_timestamp = header.max_timestamp;
-                    index.max_timestamp_offset = header.last_offset();
-                }
+            .walk(state, from, end.offset, |_, _, position, header, _| {
+                let len = header.total_len() as u64;
+                index.record(
+                    header.last_offset(),
+                    position,
+                    len,
+                    header.max_timestamp,
+                    interval,
+                );
             })?;
         Ok(Box::new(index))
     }

@@ -218,8 +218,8 @@ pub(crate) fn last_batch_from(file: &dyn StorageFile, position: u64) -> Option<B
 pub(crate) fn last_batch(storage: &dyn Storage, dir: &Path, bases: &[Offset]) -> Option<BatchHeader> {
     bases.iter().rev().find_map(|base| {
         let open = |kind: SegmentFile| storage.open(&kind.path(dir, *base), false).ok();
-        let indexed =
-            open(SegmentFile::OffsetIndex).and_then(|index| find_in_file(&*index, *base, |_| true).ok()?);
+        let indexed = open(SegmentFile::OffsetIndex)
+            .and_then(|index| find_in_file(&*index, *base, u64::MAX, |_| true).ok()?);
         let file = open(SegmentFile::Log)?;
         indexed
             .and_then(|entry| last_batch_from(&*file, entry.position))

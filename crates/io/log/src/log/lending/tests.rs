@@ -96,6 +96,38 @@ fn bytes_of(chunk: &LentChunk) -> Vec<u8> {
 }
 
 #[test]
+fn an_active_segment_is_lent_wherever_its_index_entries_are() {
+    let temporary = tempfile::tempdir().unwrap();
+    let lender = Lender::on_disk(temporary.path());
+    lender.append([5_000; 80], 1);
+    lender.dir.housekeep().unwrap();
+    lender.append([5_000; 80], 2);
+    lender.checkpoint();
+    for from in (1..260).step_by(6) {
+        let chunk = lender
+            .log
+            .lending()
+            .lend(from, 100_000, Offset::MAX, true)
+            .unwrap()
+            .unwrap();
+        let expected = select(
+            &lender.read_all(),
+            ReadRange {
+                from,
+                bound: Offset::MAX,
+                bytes_max: 100_000,
+                min_one: true,
+            },
+            0,
+        );
+        assert!(
+            bytes_of(&chunk) == lender.read_all()[expected.range],
+            "from {from}"
+        );
+    }
+}
+
+#[test]
 fn a_lent_range_has_the_requested_batches() {
     let (temporary, mut random) = (tempfile::tempdir().unwrap(), Random(7));
     let lender = Lender::on_disk(temporary.path());

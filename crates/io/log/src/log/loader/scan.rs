@@ -216,6 +216,7 @@ impl LogLoader<'_> {
         }
         // The scan adds the batch of the last entry again.
         index.truncate(start.offset);
+        index.release();
         // No checksum covers this time index, so it may be that of another log.
         segment.times_unchecked_from = (start.position > 0).then_some(base);
         let head = file

@@ -13,6 +13,7 @@ use strom_types::Offset;
 use super::super::{LogFiles, LogState};
 use crate::batch_reader::BatchReader;
 use crate::error::LogError;
+use crate::index::IndexLookup;
 use crate::segment::{NewestTimestamp, SegmentFile};
 
 const PIECE_BYTES: usize = 1 << 20;
@@ -91,7 +92,7 @@ impl TimeIndexCheck {
         let file = files.dir.storage.open(&path, false)?;
         let is_doubtful = file.modified_ms()? >= self.kept_from_ms;
         let from = if is_doubtful { self.base_offset } else { self.from };
-        let entry = files.find_in_index_file(self.base_offset, from);
+        let entry = files.find_entry(self.base_offset, IndexLookup::WHOLE_FILE, from);
         let bytes = entry.map_or(0, |entry| entry.position)..self.size.min(file.size()?);
         let (mut batches, mut newest_ms) = (BatchReader::new(bytes, PIECE_BYTES), self.indexed_ms);
         // A damaged batch or a bad sector must not stop retention for good.
