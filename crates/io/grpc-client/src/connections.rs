@@ -23,6 +23,7 @@ pub(crate) enum Purpose {
     Tail(usize),
     /// Lagging consumers and share groups, whose large replies must not delay those for other consumers.
     Backlog(usize),
+    Replication(usize),
 }
 
 #[derive(Default)]

@@ -158,6 +158,11 @@ impl Peers {
         self.transport(endpoint, Purpose::Data)
     }
 
+    /// Transport for the replication stream with this index. Each has its own connection.
+    pub fn replication(&self, endpoint: &str, stream: usize) -> Result<Transport, EndpointError> {
+        self.transport(endpoint, Purpose::Replication(stream))
+    }
+
     pub(crate) fn transport(&self, endpoint: &str, purpose: Purpose) -> Result<Transport, EndpointError> {
         self.local(endpoint)?
             .map_or_else(|| self.remote(endpoint, purpose), Ok)

@@ -1,25 +1,35 @@
-//! Outbox of the followers on this broker: the newest position of each followed partition, by leader, until it is
-//! sent.
+//! Outbox of the followers on this broker: the newest position of each followed partition, by leader and stream, until
+//! it is sent.
+
+mod leader_outbox;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use strom_grpc_client::ConnectionBudget;
 use strom_locks::Mutex;
+use strom_metadata::{Image, LINKS_LEVEL};
 use strom_replication::FetchPosition;
 use strom_types::{BrokerId, ErrorCode, Offset, TopicIdPartition};
 use tokio::sync::Notify;
+
+pub(crate) use leader_outbox::{FetchUpdate, PendingUpdates};
+use leader_outbox::{LeaderOutbox, StreamOutbox};
 
 /// Partitions write to it under their locks, and the fetchers empty it.
 #[derive(Default)]
 pub struct FetchOutbox {
     state: Mutex<State>,
     leader_added: Notify,
+    budget: ConnectionBudget,
 }
 
 #[derive(Default)]
 struct State {
-    leaders: BTreeMap<BrokerId, Leader>,
+    leaders: BTreeMap<BrokerId, LeaderOutbox>,
     following: HashMap<TopicIdPartition, FollowedPartition>,
+    /// For each leader. 0 before the first metadata.
+    streams_max: usize,
 }
 
 struct FollowedPartition {
@@ -28,29 +38,41 @@ struct FollowedPartition {
     durable_offset: Offset,
 }
 
-#[derive(Default)]
-struct Leader {
-    followed: HashSet<TopicIdPartition>,
-    updates: HashMap<TopicIdPartition, FetchUpdate>,
-    retries: Vec<(TopicIdPartition, ErrorCode)>,
-    wake: Arc<Notify>,
-}
-
-/// An update for one partition that is to be sent to its leader.
+/// One stream to a leader. It gets nothing more from the outbox once its generation has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum FetchUpdate {
-    Position { position: FetchPosition, restart: bool },
-    Stop,
+pub(crate) struct FetcherId {
+    pub leader: BrokerId,
+    pub generation: u64,
+    pub stream: usize,
 }
 
-/// Everything that is still to be sent to one leader.
-#[derive(Default)]
-pub(crate) struct PendingUpdates {
-    pub updates: HashMap<TopicIdPartition, FetchUpdate>,
-    pub retries: Vec<(TopicIdPartition, ErrorCode)>,
+impl State {
+    fn stream(&mut self, id: FetcherId) -> Option<&mut StreamOutbox> {
+        self.leaders.get_mut(&id.leader)?.stream(id.generation, id.stream)
+    }
 }
 
 impl FetchOutbox {
+    /// Sets the number of streams to each leader. `configured` is `num.replica.fetchers`.
+    pub(crate) fn follow_metadata(&self, image: &Image, configured: Option<i64>) {
+        let by_default = || self.budget.per_broker(image.brokers().count().saturating_sub(1));
+        let configured = configured.and_then(|count| usize::try_from(count).ok());
+        self.set_streams_max(match image.feature_level() >= LINKS_LEVEL {
+            true => configured.unwrap_or_else(by_default),
+            false => 1,
+        });
+    }
+
+    fn set_streams_max(&self, streams_max: usize) {
+        let mut state = self.state.lock();
+        if std::mem::replace(&mut state.streams_max, streams_max) != streams_max {
+            state
+                .leaders
+                .values_mut()
+                .for_each(|leader| leader.divide(streams_max));
+        }
+    }
+
     /// Queues a partition's new position. If a flush is about to move the position again (`flush_follows`), the
     /// leader is informed once, after the flush.
     pub(crate) fn position(
@@ -61,7 +83,7 @@ impl FetchOutbox {
         restart: bool,
         flush_follows: bool,
     ) {
-        let mut state = self.state.lock();
+        let state = &mut *self.state.lock();
         let durable_offset = position.durable_offset;
         let followed = FollowedPartition {
             leader,
@@ -71,22 +93,24 @@ impl FetchOutbox {
         let flushed = before
             .as_ref()
             .is_none_or(|before| before.durable_offset != durable_offset);
+        let outbox = state.leaders.entry(leader).or_insert_with(|| {
+            self.leader_added.notify_one();
+            LeaderOutbox::default()
+        });
         if before.is_none_or(|before| before.leader != leader) {
             // `stop` has already informed the previous leader.
-            if !state.leaders.contains_key(&leader) {
-                self.leader_added.notify_one();
-            }
-            state.leaders.entry(leader).or_default().followed.insert(key);
+            outbox.follow(key, state.streams_max);
         }
-        let Some(slot) = state.leaders.get_mut(&leader) else {
+        let Some(slot) = outbox.stream_of(key) else {
             return;
         };
         let restart_due = matches!(
-            slot.updates.get(&key),
+            slot.pending.updates.get(&key),
             Some(FetchUpdate::Position { restart: true, .. })
         );
         let restart = restart || restart_due;
-        slot.updates
+        slot.pending
+            .updates
             .insert(key, FetchUpdate::Position { position, restart });
         if restart || flushed || !flush_follows {
             slot.wake.notify_one();
@@ -99,8 +123,12 @@ impl FetchOutbox {
         let Some(leader) = state.following.get(&key).map(|followed| followed.leader) else {
             return;
         };
-        if let Some(slot) = state.leaders.get_mut(&leader) {
-            slot.retries.push((key, error));
+        if let Some(slot) = state
+            .leaders
+            .get_mut(&leader)
+            .and_then(|leader| leader.stream_of(key))
+        {
+            slot.pending.retries.push((key, error));
             slot.wake.notify_one();
         }
     }
@@ -110,21 +138,27 @@ impl FetchOutbox {
         let Some(FollowedPartition { leader, .. }) = state.following.remove(&key) else {
             return;
         };
-        if let Some(slot) = state.leaders.get_mut(&leader) {
+        if let Some(slot) = state
+            .leaders
+            .get_mut(&leader)
+            .and_then(|leader| leader.stream_of(key))
+        {
             slot.followed.remove(&key);
-            slot.updates.insert(key, FetchUpdate::Stop);
+            slot.pending.updates.insert(key, FetchUpdate::Stop);
             slot.wake.notify_one();
         }
     }
 
-    /// Waits until there are leaders other than the `known` ones, and returns them.
+    /// Waits until there are leaders other than the `known` ones. Returns each with the signal that its
+    /// [`streams`](Self::streams) have changed.
     pub(crate) async fn leaders_beyond(&self, known: &HashSet<BrokerId>) -> Vec<(BrokerId, Arc<Notify>)> {
         loop {
             let added = self.leader_added.notified();
             let new: Vec<_> = {
                 let state = self.state.lock();
                 let new = state.leaders.iter().filter(|(id, _)| !known.contains(id));
-                new.map(|(id, leader)| (*id, leader.wake.clone())).collect()
+                new.map(|(id, leader)| (*id, leader.streams_changed.clone()))
+                    .collect()
             };
             if !new.is_empty() {
                 return new;
@@ -133,97 +167,55 @@ impl FetchOutbox {
         }
     }
 
-    pub(crate) fn take_updates(&self, leader: BrokerId) -> PendingUpdates {
-        let mut state = self.state.lock();
-        let Some(slot) = state.leaders.get_mut(&leader) else {
-            return PendingUpdates::default();
-        };
-        PendingUpdates {
-            updates: std::mem::take(&mut slot.updates),
-            retries: std::mem::take(&mut slot.retries),
-        }
-    }
-
-    /// Drops pending updates, since a new stream starts by sending the current position of every partition.
-    pub(crate) fn restart_all(&self, leader: BrokerId) -> Vec<TopicIdPartition> {
-        let mut state = self.state.lock();
-        let Some(slot) = state.leaders.get_mut(&leader) else {
-            return Vec::new();
-        };
-        slot.updates.clear();
-        slot.retries.clear();
-        slot.followed.iter().copied().collect()
-    }
-
-    pub fn follows_any(&self, leader: BrokerId) -> bool {
+    /// The current generation of a leader's streams, and for each stream the signal that it has updates. Within a
+    /// generation, streams are only added.
+    pub(crate) fn streams(&self, leader: BrokerId) -> (u64, Vec<Arc<Notify>>) {
         let state = self.state.lock();
         state
             .leaders
             .get(&leader)
-            .is_some_and(|slot| !slot.followed.is_empty())
+            .map(LeaderOutbox::wakes)
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn take_updates(&self, id: FetcherId) -> PendingUpdates {
+        let mut state = self.state.lock();
+        let slot = state.stream(id);
+        slot.map(|slot| std::mem::take(&mut slot.pending))
+            .unwrap_or_default()
+    }
+
+    /// Drops pending updates, since a new stream starts by sending the current position of each of its partitions.
+    pub(crate) fn restart_all(&self, id: FetcherId) -> Vec<TopicIdPartition> {
+        let mut state = self.state.lock();
+        let Some(slot) = state.stream(id) else {
+            return Vec::new();
+        };
+        slot.pending = PendingUpdates::default();
+        slot.followed.iter().copied().collect()
+    }
+
+    pub(crate) fn has_partitions(&self, id: FetcherId) -> bool {
+        let mut state = self.state.lock();
+        state.stream(id).is_some_and(|slot| !slot.followed.is_empty())
+    }
+
+    /// Records the largest lag of a stream's partitions. Returns the largest of all streams to its leader.
+    pub(crate) fn record_lag(&self, id: FetcherId, records: i64) -> i64 {
+        let mut state = self.state.lock();
+        if let Some(slot) = state.stream(id) {
+            slot.lag = records;
+        }
+        state.leaders.get(&id.leader).map_or(0, LeaderOutbox::lag)
+    }
+
+    /// For tests.
+    #[cfg(any(test, feature = "test-hooks"))]
+    pub fn follows_any(&self, leader: BrokerId) -> bool {
+        let state = self.state.lock();
+        state.following.values().any(|followed| followed.leader == leader)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use strom_types::{LeaderEpoch, TopicId};
-
-    use super::*;
-
-    const LEADER: BrokerId = BrokerId(1);
-
-    fn key(partition: i32) -> TopicIdPartition {
-        TopicIdPartition::new(TopicId::from_bytes([7; 16]), partition)
-    }
-
-    fn at(fetch_offset: i64) -> FetchPosition {
-        FetchPosition {
-            leader_epoch: LeaderEpoch(3),
-            fetch_offset,
-            last_fetched_epoch: LeaderEpoch(3),
-            durable_offset: 0,
-            log_start: 0,
-        }
-    }
-
-    #[test]
-    fn positions_coalesce_and_a_restart_is_not_lost() {
-        let outbox = FetchOutbox::default();
-        outbox.position(key(0), LEADER, at(5), true, false);
-        outbox.position(key(0), LEADER, at(6), false, false);
-        outbox.position(key(1), LEADER, at(1), false, false);
-        let pending = outbox.take_updates(LEADER);
-        let expected = |restart, offset| FetchUpdate::Position {
-            position: at(offset),
-            restart,
-        };
-        assert_eq!(pending.updates[&key(0)], expected(true, 6));
-        assert_eq!(pending.updates[&key(1)], expected(false, 1));
-        assert!(outbox.take_updates(LEADER).updates.is_empty());
-    }
-
-    #[test]
-    fn a_partition_moves_to_another_leader() {
-        let outbox = FetchOutbox::default();
-        outbox.position(key(0), LEADER, at(5), true, false);
-        outbox.stop(key(0));
-        outbox.position(key(0), BrokerId(2), at(5), true, false);
-        outbox.retry(key(0), ErrorCode::NotLeaderOrFollower);
-        assert!(!outbox.follows_any(LEADER));
-        let old = outbox.take_updates(LEADER);
-        assert_eq!((old.updates[&key(0)], old.retries.len()), (FetchUpdate::Stop, 0));
-        assert_eq!(outbox.take_updates(BrokerId(2)).retries.len(), 1);
-        assert_eq!(outbox.restart_all(BrokerId(2)), [key(0)]);
-    }
-
-    #[tokio::test]
-    async fn leaders_are_announced_once_each() {
-        let outbox = FetchOutbox::default();
-        outbox.position(key(0), LEADER, at(5), true, false);
-        outbox.position(key(1), BrokerId(2), at(5), true, false);
-        let all = outbox.leaders_beyond(&HashSet::new()).await;
-        assert_eq!(all.len(), 2);
-        let new = outbox.leaders_beyond(&HashSet::from([LEADER])).await;
-        assert_eq!(new[0].0, BrokerId(2));
-    }
-}
+mod tests;

@@ -1,10 +1,11 @@
-//! Replication from leaders to followers. One stream for each pair of follower and leader brokers carries all their
-//! partitions.
+//! Replication from leaders to followers. A follower divides the partitions of each leader among up to
+//! `num.replica.fetchers` streams (`fetchers`). Each has its own connection and task.
 //!
-//! The follower opens the stream and sends its positions (`follower`). The leader passes them to its replicas
+//! The follower opens a stream and sends its positions (`follower`). The leader passes them to its replicas
 //! (`leader`) and pushes records as soon as they are appended (`sender`). All decisions are made in
 //! `strom_replication`. Replicas also supply the ranges with which others repair their logs (`repair`, `range_reads`).
 
+mod fetchers;
 mod follower;
 pub mod follower_partition;
 mod leader;
@@ -34,14 +35,13 @@ use tonic::body::Body;
 use crate::append_backpressure::AppendBackpressure;
 use crate::broker_context::{BrokerContext, Images};
 use crate::partitions::Partitions;
-use follower::Fetcher;
 use streams::Streams;
 
 pub const SERVICE: &str = "strom.v1.Replication";
 const METHOD: &str = "Replicate";
 pub const PATH: &str = "/strom.v1.Replication/Replicate";
 
-/// Maximum number of bytes in flight to one follower. A single message may exceed it.
+/// Maximum number of bytes in flight on one stream. A single message may exceed it.
 pub const WINDOW_BYTES: u64 = 8 * 1024 * 1024;
 /// Limits the queue even if a follower reports more bytes than it was sent.
 const LEADER_QUEUE_BYTES: u32 = 2 * 8 * 1024 * 1024;
@@ -118,9 +118,14 @@ impl Replication {
                 () = stop.cancelled() => break,
                 new = self.parts.context.fetch_outbox().leaders_beyond(&known) => new,
             };
-            for (leader, wake) in new {
+            for (leader, streams_changed) in new {
                 known.insert(leader);
-                fetchers.spawn(Fetcher::new(self.clone(), leader, wake).run(stop.clone()));
+                fetchers.spawn(fetchers::run(
+                    self.parts.clone(),
+                    leader,
+                    streams_changed,
+                    stop.clone(),
+                ));
             }
         }
         while let Some(ended) = fetchers.join_next().await {

@@ -84,6 +84,10 @@ impl Partitions {
         });
         let clock = self.context.expiry_clock();
         clock.follow_settings(retention, self.config.has_to_vote(image));
+        let fetchers = self.with_layers(image, |layers| {
+            Effective::broker(layers).opt_int("num.replica.fetchers")
+        });
+        self.context.fetch_outbox().follow_metadata(image, fetchers);
     }
 
     pub(super) fn set_replication_quotas(&self, image: &Image) {

@@ -1,5 +1,5 @@
-//! The follower's side: for each leader broker, a fetcher keeps a stream open, sends positions, and appends the
-//! records that it receives.
+//! The follower's side: a fetcher keeps one stream to a leader open, sends positions, and appends the records that it
+//! receives.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use strom_proto::v1::{
 use strom_tasks::{LazySleep, Shutdown, join};
 use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 use thiserror::Error;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, RwLock};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::metadata::MetadataMap;
@@ -21,10 +21,8 @@ use tracing::{debug, info, warn};
 
 use super::throttle::FollowerThrottle;
 use super::wire::{self, MalformedMessage};
-use super::{
-    FOLLOWER_QUEUE_BYTES, LEADER_MESSAGE_BYTES_MAX, PATH, Replication, ReplicationParts, WINDOW_BYTES,
-};
-use crate::fetch_outbox::FetchUpdate;
+use super::{FOLLOWER_QUEUE_BYTES, LEADER_MESSAGE_BYTES_MAX, PATH, ReplicationParts, WINDOW_BYTES};
+use crate::fetch_outbox::{FetchUpdate, FetcherId};
 use leader_message::LeaderMessage;
 
 mod leader_message;
@@ -56,22 +54,16 @@ enum StreamError {
     Broken(String),
 }
 
-/// Follows one leader broker.
+/// Follows the partitions of one stream.
 pub(super) struct Fetcher {
-    replication: Replication,
-    leader: BrokerId,
-    wake: Arc<Notify>,
+    pub parts: Arc<ReplicationParts>,
+    pub id: FetcherId,
+    pub wake: Arc<Notify>,
+    /// Read-locked while a message is handled on a blocking thread, which continues if the fetcher is aborted.
+    pub blocking_work: Arc<RwLock<()>>,
 }
 
 impl Fetcher {
-    pub(super) fn new(replication: Replication, leader: BrokerId, wake: Arc<Notify>) -> Self {
-        Fetcher {
-            replication,
-            leader,
-            wake,
-        }
-    }
-
     pub(super) async fn run(self, stop: Shutdown) {
         tokio::select! {
             () = stop.cancelled() => {}
@@ -80,11 +72,11 @@ impl Fetcher {
     }
 
     async fn follow(&self) {
-        let parts = &self.replication.parts;
+        let parts = &self.parts;
         let mut pause = RECONNECT_PAUSE_MIN;
         let mut last_reason = String::new();
         loop {
-            while !parts.context.fetch_outbox().follows_any(self.leader) {
+            while !parts.context.fetch_outbox().has_partitions(self.id) {
                 self.wake.notified().await;
             }
             let mut answered = false;
@@ -96,9 +88,9 @@ impl Fetcher {
             }
             let reason = error.to_string();
             if reason == last_reason {
-                debug!(leader = %self.leader, %reason, "still cannot follow a leader");
+                debug!(leader = %self.id.leader, stream = self.id.stream, %reason, "still cannot follow a leader");
             } else {
-                warn!(leader = %self.leader, %reason, "cannot follow a leader; retrying");
+                warn!(leader = %self.id.leader, stream = self.id.stream, %reason, "cannot follow a leader; retrying");
                 last_reason = reason;
             }
             sleep(pause).await;
@@ -106,12 +98,12 @@ impl Fetcher {
         }
     }
 
-    /// Runs one stream until it breaks or no partition of the leader is followed any more. Sets `answered` on the
+    /// Runs one stream until it breaks or none of its partitions is followed any more. Sets `answered` on the
     /// first message from the leader.
     async fn stream(&self, answered: &mut bool) -> Result<(), StreamError> {
-        let parts = &self.replication.parts;
+        let parts = &self.parts;
         let mut session = self.open().await?;
-        let followed = parts.context.fetch_outbox().restart_all(self.leader);
+        let followed = parts.context.fetch_outbox().restart_all(self.id);
         session.restart(followed).await?;
         let mut sleep = LazySleep::default();
         loop {
@@ -123,8 +115,8 @@ impl Fetcher {
                 // Checked before incoming messages. These may arrive without a pause, and the leader waits for the
                 // updates.
                 () = self.wake.notified() => {
-                    if !parts.context.fetch_outbox().follows_any(self.leader) {
-                        parts.context.metrics().replica_lag(self.leader, 0);
+                    if !parts.context.fetch_outbox().has_partitions(self.id) {
+                        session.report_lag(0);
                         return Ok(());
                     }
                 }
@@ -135,7 +127,7 @@ impl Fetcher {
                         .map_err(|e| StreamError::Broken(e.to_string()))?;
                     session.handle_message(message).await?;
                     if !std::mem::replace(answered, true) {
-                        info!(leader = %self.leader, "following a leader");
+                        info!(leader = %self.id.leader, stream = self.id.stream, "following a leader");
                     }
                     if session.consumed_bytes < UPDATES_BYTES {
                         // Urgent updates have already woken this task.
@@ -150,23 +142,25 @@ impl Fetcher {
     }
 
     async fn open(&self) -> Result<Session<'_>, StreamError> {
-        let parts = &self.replication.parts;
-        let image = self.replication.image();
-        let endpoint = match image.broker(self.leader) {
+        let parts = &self.parts;
+        let image = (parts.images)();
+        let endpoint = match image.broker(self.id.leader) {
             Some(broker) => broker.endpoint.clone(),
-            None => return Err(StreamError::NotRegistered(self.leader)),
+            None => return Err(StreamError::NotRegistered(self.id.leader)),
         };
         let unreachable = |reason: String| StreamError::Unreachable(reason);
         let transport = parts
             .peers
-            .data(&endpoint)
+            .replication(&endpoint, self.id.stream)
             .map_err(|e| unreachable(e.to_string()))?;
         let (sender, body) = splice::channel(FOLLOWER_QUEUE_BYTES);
         let hello = FollowerHello {
             cluster_id: image.cluster_id().to_owned(),
             broker_id: parts.id.get(),
             broker_epoch: parts.epoch.get(),
-            leader_id: self.leader.get(),
+            leader_id: self.id.leader.get(),
+            generation: self.id.generation,
+            stream: self.id.stream as u64,
         };
         send(&sender, Message::Hello(hello)).await?;
         let open = splice::open(
@@ -182,7 +176,8 @@ impl Fetcher {
             .map_err(|status| unreachable(status.to_string()))?;
         Ok(Session {
             parts,
-            leader: self.leader,
+            id: self.id,
+            blocking_work: &self.blocking_work,
             sender,
             messages,
             consumed_bytes: 0,
@@ -214,7 +209,8 @@ async fn send(sender: &SplicedSender<FollowerHead>, message: Message) -> Result<
 /// One open stream.
 struct Session<'a> {
     parts: &'a Arc<ReplicationParts>,
-    leader: BrokerId,
+    id: FetcherId,
+    blocking_work: &'a Arc<RwLock<()>>,
     sender: SplicedSender<FollowerHead>,
     messages: SplicedStream<LeaderHead>,
     /// Bytes received since the last message to the leader, as counted here.
@@ -248,9 +244,17 @@ impl Session<'_> {
         if !message.payload.is_empty() {
             self.parts.backpressure.wait().await;
         }
-        let (message, leader) = (LeaderMessage::new(message, &self.parts.partitions)?, self.leader);
+        let (message, leader) = (
+            LeaderMessage::new(message, &self.parts.partitions)?,
+            self.id.leader,
+        );
         let outcomes = if message.may_block() {
-            join(self.parts.threads.spawn_blocking(move || message.apply(leader))).await?
+            let working = self.blocking_work.clone().read_owned().await;
+            let apply = move || {
+                let _working = working;
+                message.apply(leader)
+            };
+            join(self.parts.threads.spawn_blocking(apply)).await?
         } else {
             message.apply(leader)?
         };
@@ -275,21 +279,27 @@ impl Session<'_> {
         }
         if self.lag_due <= Instant::now() {
             let lag = self.lags.values().copied().max().unwrap_or(0);
-            self.parts.context.metrics().replica_lag(self.leader, lag);
+            self.report_lag(lag);
             self.lag_due = Instant::now() + LAG_EVERY;
         }
         Ok(())
     }
 
+    fn report_lag(&self, records: i64) {
+        let context = &self.parts.context;
+        let of_leader = context.fetch_outbox().record_lag(self.id, records);
+        context.metrics().replica_lag(self.id.leader, of_leader);
+    }
+
     /// Sends the leader the changes since the last message.
     async fn send_updates(&mut self) -> Result<(), StreamError> {
-        let pending = self.parts.context.fetch_outbox().take_updates(self.leader);
+        let pending = self.parts.context.fetch_outbox().take_updates(self.id);
         for (key, error) in pending.retries {
             if !self.retrying.insert(key) {
                 continue;
             }
             let pause = self.pauses.entry(key).or_insert(RETRY_PAUSE_MIN);
-            debug!(%key, leader = %self.leader, %error, ?pause, "a position is sent again after a pause");
+            debug!(%key, leader = %self.id.leader, %error, ?pause, "a position is sent again after a pause");
             self.retries.entry(Instant::now() + *pause).or_default().push(key);
             *pause = (*pause * 2).min(RETRY_PAUSE_MAX);
         }
@@ -341,7 +351,7 @@ impl Session<'_> {
             .partitions
             .get(key)?
             .as_follower()
-            .position_for(self.leader)?;
+            .position_for(self.id.leader)?;
         Some(wire::follower_position(key, &position, true))
     }
 

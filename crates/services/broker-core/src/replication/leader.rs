@@ -20,9 +20,10 @@ use tokio::task::{JoinHandle, consume_budget, yield_now};
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
-use self::producer_snapshots::{CountedProducers, PRODUCERS_BUDGET_BYTES, ProducersError};
+use self::producer_snapshots::{CountedProducers, ProducersError};
 use super::follower_partition::{FollowerPartition, StreamQueue};
 use super::sender::ReplicationSender;
+use super::streams::FollowerStreamId;
 use super::wire::{self, MalformedMessage};
 use super::{ANSWERS_MAX, HELLO_WITHIN, Replication};
 use crate::partition::Partition;
@@ -41,7 +42,7 @@ impl From<MalformedMessage> for Refusal {
     }
 }
 
-/// Serves one follower until either side ends the stream.
+/// Serves one stream of a follower until either side ends it.
 pub(super) async fn serve(
     replication: Replication,
     caller: Caller,
@@ -59,7 +60,7 @@ pub(super) async fn serve(
             _ => Err(MalformedMessage("no hello").into()),
         };
         let served = match hello {
-            Ok(follower) => follow(&replication, follower, messages, &sender).await,
+            Ok(id) => follow(&replication, id, messages, &sender).await,
             Err(refusal) => Err(refusal),
         };
         if let Err(refusal) = served {
@@ -97,18 +98,24 @@ async fn refuse(
 
 async fn follow(
     replication: &Replication,
-    (follower, epoch): (BrokerId, BrokerEpoch),
+    id: FollowerStreamId,
     mut messages: SplicedStream<FollowerHead>,
     sender: &SplicedSender<LeaderHead>,
 ) -> Result<(), Refusal> {
-    let turn = replication.streams.open(follower, epoch).await;
+    let FollowerStreamId {
+        follower,
+        epoch,
+        index: stream,
+        ..
+    } = id;
+    let turn = replication.streams.open(id).await;
     let turn = turn.ok_or_else(|| {
         Refusal(
             ErrorCode::StaleBrokerEpoch,
-            format!("broker {follower} has a stream with a newer broker epoch"),
+            format!("broker {follower} has a stream with a newer broker epoch or generation"),
         )
     })?;
-    info!(%follower, %epoch, "a follower has connected");
+    info!(%follower, %epoch, stream, "a follower has connected");
     let queue = Arc::new(StreamQueue::default());
     let mut reader = Reader {
         replication,
@@ -117,7 +124,7 @@ async fn follow(
         queue: queue.clone(),
         followers: HashMap::new(),
         replays: HashMap::new(),
-        producers_budget: Arc::new(Semaphore::new(PRODUCERS_BUDGET_BYTES)),
+        producers_budget: turn.producers_budget.clone(),
     };
     let sender = ReplicationSender::new(queue.clone(), sender.clone(), replication.parts.clone(), follower);
     let outcome = tokio::select! {
@@ -127,15 +134,15 @@ async fn follow(
         () = sender.run() => Ok("the follower closed it"),
     };
     drop(reader);
-    outcome.map(|reason| info!(%follower, reason, "a follower's stream has ended"))
+    outcome.map(|reason| info!(%follower, stream, reason, "a follower's stream has ended"))
 }
 
-/// Returns the follower that sent the hello, if it belongs to this cluster and may follow this broker.
+/// Returns the stream that the hello names, if its follower belongs to this cluster and may follow this broker.
 fn admit(
     replication: &Replication,
     caller: &Caller,
     hello: &FollowerHello,
-) -> Result<(BrokerId, BrokerEpoch), Refusal> {
+) -> Result<FollowerStreamId, Refusal> {
     let image = replication.image();
     let (id, epoch) = (BrokerId(hello.broker_id), BrokerEpoch(hello.broker_epoch));
     if let Err(status) = caller.check_broker(id, "Replicate") {
@@ -181,7 +188,12 @@ fn admit(
             ErrorCode::StaleBrokerEpoch,
             format!("broker {id} sent epoch {epoch}, but it is registered with epoch {known}"),
         )),
-        Some(_) => Ok((id, epoch)),
+        Some(_) => Ok(FollowerStreamId {
+            follower: id,
+            epoch,
+            generation: hello.generation,
+            index: hello.stream,
+        }),
     }
 }
 

@@ -14,6 +14,7 @@ mod dead_letters;
 mod diverging;
 mod exactly_once;
 mod failed_sync;
+mod fetchers;
 mod few_files;
 mod follower_reads;
 mod full_disk;

@@ -7,12 +7,10 @@ use bytes::Bytes;
 use strom_log::LogError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// The snapshot of about 200,000 producers.
+/// The snapshot of about 200,000 producers. The budget of a follower has room for four.
 const PRODUCERS_BYTES_MAX: u32 = 32 << 20;
-/// Limits the snapshots of one stream that are being read or wait to be sent.
-pub(super) const PRODUCERS_BUDGET_BYTES: usize = 4 * PRODUCERS_BYTES_MAX as usize;
 
-/// A snapshot of producers that counts against the budget of its stream until it is sent or dropped.
+/// A snapshot of producers that counts against the budget of its follower until it is sent or dropped.
 pub(super) struct CountedProducers {
     snapshot: Vec<u8>,
     permit: OwnedSemaphorePermit,
@@ -78,6 +76,7 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
+    use crate::replication::streams::PRODUCERS_BUDGET_BYTES;
 
     const LARGEST: usize = PRODUCERS_BYTES_MAX as usize;
 

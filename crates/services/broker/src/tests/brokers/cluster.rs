@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use strom_proto::v1::{self, metadata_record::Record};
 use strom_replication::Event;
 use strom_types::{BrokerId, ErrorCode, MetadataOffset, TRANSACTION_STATE_TOPIC, TopicId, TopicIdPartition};
 use tokio::time::{Instant, interval, sleep};
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::service::Routes;
 
@@ -90,6 +92,8 @@ struct Inner {
     settings: Settings,
     /// Listeners for streams over TCP.
     listeners: Mutex<BTreeMap<i32, TcpListener>>,
+    /// The number of connections that they have accepted.
+    connections: Arc<AtomicUsize>,
     image: Mutex<Image>,
     nodes: Mutex<BTreeMap<i32, Arc<Node>>>,
     /// Brokers that currently get no metadata.
@@ -118,6 +122,7 @@ impl Cluster {
                 nodes: Mutex::default(),
                 deaf: Mutex::default(),
                 listeners: Mutex::default(),
+                connections: Arc::default(),
                 settings,
             }),
         };
@@ -166,6 +171,10 @@ impl Cluster {
 
     pub(super) fn node(&self, id: i32) -> Arc<Node> {
         self.inner.nodes.lock()[&id].clone()
+    }
+
+    pub(super) fn accepted_connections(&self) -> usize {
+        self.inner.connections.load(Ordering::Relaxed)
     }
 
     pub(super) fn image(&self) -> Image {
@@ -357,10 +366,15 @@ impl Cluster {
         if let Some(listener) = self.inner.listeners.lock().remove(&id) {
             listener.set_nonblocking(true).unwrap();
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+            let connections = self.inner.connections.clone();
+            let incoming = TcpListenerStream::new(listener).map(move |socket| {
+                connections.fetch_add(1, Ordering::Relaxed);
+                socket
+            });
             let server = tonic::transport::Server::builder()
                 .max_frame_size(1 << 20)
                 .add_routes(node.routes())
-                .serve_with_incoming(TcpListenerStream::new(listener));
+                .serve_with_incoming(incoming);
             tokio::spawn(server);
         }
         node.catch_up(&self.inner.image);

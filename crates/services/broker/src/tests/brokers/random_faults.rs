@@ -1,10 +1,11 @@
-//! Random writes, broken connections, restarts and leader changes. Records that were acknowledged with acks=all
-//! remain on all replicas.
+//! Random writes, broken connections, restarts, leader changes and numbers of streams. Records that were acknowledged
+//! with acks=all remain on all replicas.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
 use strom_datadriven::Random;
+use strom_metadata::LINKS_LEVEL;
 use strom_replication::{Acks, RoleKind};
 use tokio::time::{Instant, sleep};
 
@@ -107,6 +108,9 @@ async fn run(seed: u64) -> usize {
         partitions: PARTITIONS,
         ..Settings::default()
     });
+    if seed % 2 == 1 {
+        cluster.finalize_features(LINKS_LEVEL);
+    }
     let writers = (0..PARTITIONS).map(|_| (Writer::new(), HashMap::new()));
     let mut world = World {
         cluster,
@@ -116,7 +120,7 @@ async fn run(seed: u64) -> usize {
         acknowledged: Vec::new(),
     };
     for _ in 0..60 {
-        match world.random.below(10) {
+        match world.random.below(11) {
             0 => assert!(world.elect(None)),
             1 => world.restart(),
             2 => world
@@ -126,6 +130,10 @@ async fn run(seed: u64) -> usize {
                 .streams
                 .break_all(),
             3 | 4 => world.pause().await,
+            5 => {
+                let fetchers = (1 + world.random.below(4)).to_string();
+                world.cluster.configure(None, "num.replica.fetchers", &fetchers);
+            }
             _ => world.write(),
         }
         world.collect();

@@ -40,6 +40,8 @@ pub(super) fn hello() -> FollowerHello {
         broker_id: 3,
         broker_epoch: 1,
         leader_id: 1,
+        generation: 0,
+        stream: 0,
     }
 }
 
