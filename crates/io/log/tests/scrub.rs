@@ -141,6 +141,17 @@ fn truncated_or_deleted_segments_are_not_taken_for_damage() {
 }
 
 #[test]
+fn a_configured_rate_outranks_the_interval() {
+    let (dir, _) = on(&prepared(true), manual());
+    dir.log(id(0), "t", small()).unwrap();
+    let mut scrubber = Scrubber::new(Arc::new(dir), WallMs(0));
+    scrubber.limit_rate(Some(1));
+    let step = next(&mut scrubber);
+    assert!(step.bytes > 600);
+    assert_eq!(step.pause, Duration::from_secs(60), "the longest pause");
+}
+
+#[test]
 fn a_scrub_continues_where_the_last_process_stopped() {
     let disk = prepared(true);
     let scrubbed = |disk: &FaultStorage| {

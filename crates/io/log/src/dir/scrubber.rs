@@ -10,7 +10,7 @@ use strom_types::{Offset, TopicIdPartition, WallMs};
 use super::LogDir;
 use crate::error::LogError;
 use crate::log::{Log, ScrubOutcome, SegmentScrub};
-use crate::scrub::{ScrubPass, time_for};
+use crate::scrub::{ScrubPass, rate_max, time_for};
 use crate::storage::{read_file, replace_file};
 
 const FILE: &str = "scrub-position";
@@ -33,6 +33,9 @@ pub struct Scrubber {
     logs: BTreeMap<TopicIdPartition, Arc<Log>>,
     /// Bytes of these logs and all that follow, less what was read since.
     left: u64,
+    /// Bytes of all logs of the directory.
+    total: u64,
+    configured_rate: Option<u64>,
     /// Bytes that this process has read in this pass.
     read: u64,
     segment: Option<SegmentScrub>,
@@ -67,11 +70,18 @@ impl Scrubber {
             dir,
             logs: BTreeMap::new(),
             left: 0,
+            total: 0,
+            configured_rate: None,
             read: 0,
             segment: None,
             rests_until: None,
             saved_at: Instant::now(),
         }
+    }
+
+    /// Sets the most bytes to read per second. With `None`, the limit grows with the directory, so that passes end in time.
+    pub fn limit_rate(&mut self, bytes_per_second: Option<u64>) {
+        self.configured_rate = bytes_per_second;
     }
 
     /// Reads up to a megabyte, or one batch if it is larger. A pass over all logs takes about `interval`. Blocks.
@@ -85,9 +95,13 @@ impl Scrubber {
                 ..ScrubStep::default()
             };
         }
-        let mut step = ScrubStep::default();
+        let (mut step, begun) = (ScrubStep::default(), Instant::now());
         let time = match self.read_on(&mut step) {
-            Ok(true) => time_for(step.bytes, self.left, self.pass.time_left(interval, now)),
+            Ok(true) => {
+                let rate = rate_max(self.configured_rate, self.total, interval);
+                let time = time_for(step.bytes, self.left, self.pass.time_left(interval, now), rate);
+                time.saturating_sub(begun.elapsed())
+            }
             Ok(false) => self.end_pass(interval, now),
             Err(error) => {
                 tracing::warn!(%error, "cannot read a segment; the scrub skips it");
@@ -158,11 +172,10 @@ impl Scrubber {
                 |id: &TopicIdPartition| after.is_none_or(|(last, done)| *id > last || (*id == last && !done));
             let mut logs: Vec<_> = {
                 let all = self.dir.inner.logs.read();
-                all.iter()
-                    .filter(|(id, _)| is_left(id))
-                    .map(|(id, log)| (*id, log.clone()))
-                    .collect()
+                all.iter().map(|(id, log)| (*id, log.clone())).collect()
             };
+            self.total = logs.iter().map(|(_, log)| log.size_bytes()).sum();
+            logs.retain(|(id, _)| is_left(id));
             self.left = logs.iter().map(|(_, log)| log.size_bytes()).sum();
             if logs.len() > LOGS_AT_ONCE {
                 logs.select_nth_unstable_by_key(LOGS_AT_ONCE, |(id, _)| *id);

@@ -197,6 +197,14 @@ impl Partitions {
         Duration::from_millis(u64::try_from(interval).unwrap_or(0))
     }
 
+    /// `strom.scrub.rate`, in bytes per second.
+    pub fn scrub_rate(&self, image: &Image) -> Option<u64> {
+        let rate = self.with_layers(image, |layers| {
+            Effective::broker(layers).opt_int("strom.scrub.rate")
+        });
+        rate.and_then(|rate| u64::try_from(rate).ok())
+    }
+
     pub fn with_layers<R>(&self, image: &Image, read: impl FnOnce(BrokerLayers<'_>) -> R) -> R {
         with_layers(&self.config, image, read)
     }

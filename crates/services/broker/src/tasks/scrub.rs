@@ -35,7 +35,12 @@ async fn scrub_dir(broker: &Broker, dir: Arc<LogDir>, stop: &Shutdown) {
         if !interval.is_zero() {
             let (dir, now) = (dir.clone(), clock.wall());
             let begin = move || Scrubber::new(dir, now);
-            step = run_step(&mut scrubber, begin, move |scrubber| scrubber.step(interval, now)).await;
+            let rate = broker.partitions().scrub_rate(&broker.metadata().image());
+            let read = move |scrubber: &mut Scrubber| {
+                scrubber.limit_rate(rate);
+                scrubber.step(interval, now)
+            };
+            step = run_step(&mut scrubber, begin, read).await;
         }
         let step = step.unwrap_or_else(|| ScrubStep {
             pause: OFF_INTERVAL,
