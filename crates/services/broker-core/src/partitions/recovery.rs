@@ -1,6 +1,7 @@
 //! Recovers logs after a crash. The end of each log is checked when it is opened, so several are opened in parallel
 //! before the partitions are created.
 
+use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -11,6 +12,9 @@ use strom_metadata::Image;
 use strom_types::TopicIdPartition;
 
 use super::Partitions;
+
+/// Kafka's default. While one thread waits for the disk, the other checks CRCs.
+const THREADS_MIN: usize = 2;
 
 impl Partitions {
     /// Opens the existing logs of the `assigned` partitions with `num.recovery.threads.per.data.dir` threads for each
@@ -24,6 +28,11 @@ impl Partitions {
         if crashed.is_empty() || assigned.is_empty() || self.recovered.swap(true, Ordering::Relaxed) {
             return;
         }
+        let configured = self.with_layers(image, |layers| {
+            Effective::broker(layers).opt_int("num.recovery.threads.per.data.dir")
+        });
+        let cores = thread::available_parallelism().map_or(1, NonZero::get);
+        let threads = threads_per_dir(configured, cores, crashed.len());
         thread::scope(|scope| {
             for dir in crashed {
                 let lies_here = |key: &&TopicIdPartition| {
@@ -37,7 +46,7 @@ impl Partitions {
                         })
                 };
                 let logs: Vec<_> = assigned.iter().filter(lies_here).collect();
-                let recover = move || self.recover_dir(image, dir, &logs);
+                let recover = move || self.recover_dir(image, dir, &logs, threads);
                 let thread = thread::Builder::new().name("dir-recovery".to_owned());
                 // Without the thread, the logs are recovered one by one as their partitions are created.
                 let _ = thread.spawn_scoped(scope, recover);
@@ -45,11 +54,7 @@ impl Partitions {
         });
     }
 
-    fn recover_dir(&self, image: &Image, dir: &LogDir, logs: &[&TopicIdPartition]) {
-        let threads = self.with_layers(image, |layers| {
-            Effective::broker(layers).int("num.recovery.threads.per.data.dir")
-        });
-        let threads = usize::try_from(threads).unwrap_or(1).min(logs.len());
+    fn recover_dir(&self, image: &Image, dir: &LogDir, logs: &[&TopicIdPartition], threads: usize) {
         let next = AtomicUsize::new(0);
         let recover = || {
             while let Some(&&key) = logs.get(next.fetch_add(1, Ordering::Relaxed)) {
@@ -60,12 +65,31 @@ impl Partitions {
             }
         };
         thread::scope(|scope| {
-            for _ in 1..threads {
+            for _ in 1..threads.min(logs.len()) {
                 let thread = thread::Builder::new().name("log-recovery".to_owned());
                 // With fewer threads recovery only takes longer.
                 let _ = thread.spawn_scoped(scope, recover);
             }
             recover();
         });
+    }
+}
+
+/// By default, the `dirs` directories that need a recovery share the cores.
+fn threads_per_dir(configured: Option<i64>, cores: usize, dirs: usize) -> usize {
+    let configured = configured.and_then(|threads| usize::try_from(threads).ok());
+    configured.unwrap_or_else(|| cores.div_ceil(dirs).max(THREADS_MIN))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recovery_uses_all_cores_unless_its_threads_are_configured() {
+        assert_eq!(threads_per_dir(None, 1, 1), 2);
+        assert_eq!(threads_per_dir(None, 64, 1), 64);
+        assert_eq!(threads_per_dir(None, 64, 12), 6);
+        assert_eq!(threads_per_dir(Some(1), 64, 1), 1);
     }
 }
