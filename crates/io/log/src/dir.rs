@@ -56,7 +56,7 @@ pub use scrubber::{ScrubStep, Scrubber};
 pub use starting_room::{make_starting_room, make_starting_room_on};
 
 /// Number of locks that keep a log from being opened twice at once. Recovery threads should rarely need the same one.
-const OPENING_STRIPES: usize = 1_024;
+const OPENING_STRIPES: usize = 256;
 
 /// One data directory. All calls are synchronous. Calls for one log do not wait for another log.
 pub struct LogDir {
