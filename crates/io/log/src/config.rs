@@ -50,6 +50,8 @@ pub struct LogDirConfig {
     pub tail_cache_ms_max: u64,
     /// Limit for recently written bytes that stay in the page cache, for all logs together.
     pub page_cache_bytes_max: u64,
+    /// Limit for earlier producer states, which shorten truncations, for all logs together.
+    pub recent_producers_bytes_max: usize,
     /// Whether logs [lend](crate::LendingLog::lend) ranges of their files, and assume that the last process did.
     pub lends_ranges: bool,
     /// Until `Trash::confirm_pins`, the trash evicts only to keep writes from failing.
@@ -98,6 +100,7 @@ impl Default for LogDirConfig {
             tail_cache_bytes_max: 32 << 20,
             tail_cache_ms_max: 2_000,
             page_cache_bytes_max: 1 << 30,
+            recent_producers_bytes_max: 32 << 20,
             lends_ranges: false,
             awaits_trash_pins: false,
             open_files_idle_max: (open_files_max / 2).min(OPEN_FILES_IDLE_MAX),

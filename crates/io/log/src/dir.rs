@@ -198,7 +198,8 @@ impl LogDir {
         self.inner.logs.read().get(&id).cloned()
     }
 
-    /// Replaces the checkpoint of high watermarks. After a crash they may be older than the real ones.
+    /// Replaces the checkpoint of high watermarks. After a crash they may be older than the real ones. Frees the memory
+    /// that logs keep for truncations below them.
     ///
     /// One can be newer only during a truncation: a high watermark that falls for it is stored
     /// only once the lent records are out of the log's files.
@@ -206,10 +207,19 @@ impl LogDir {
         &self,
         offsets: &HashMap<TopicIdPartition, Offset>,
     ) -> Result<(), LogError> {
-        let lenders: Vec<_> = (offsets.iter())
-            .filter(|_| self.shared.config.lends_ranges)
+        let logs: Vec<_> = (offsets.iter())
             .filter_map(|(id, offset)| Some((self.get(*id)?, *offset)))
             .collect();
+        for (log, offset) in &logs {
+            let mut state = log.state.lock();
+            let released = state.release_recent_producers(*offset);
+            drop((state, released));
+        }
+        let lenders = if self.shared.config.lends_ranges {
+            logs
+        } else {
+            Vec::new()
+        };
         let mut stored = offsets.clone();
         for (log, offset) in &lenders {
             stored.insert(log.id(), log.lending().begin_checkpoint(*offset));

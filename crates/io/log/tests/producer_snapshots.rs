@@ -188,3 +188,44 @@ fn producers_outlive_a_recovery_on_a_full_disk_and_a_second_crash() {
     log.set_log_start_offset(6).unwrap();
     assert!(knows_last_batch(&disk.after_kill()));
 }
+
+/// Writes 6 MB in 120 batches, half of them from one producer. Returns the bytes that a truncation to offset 70 reads.
+fn truncate_after_checkpoint(recent_producers_bytes_max: usize, high_watermark: Offset) -> u64 {
+    let disk = FaultStorage::default();
+    let config = LogDirConfig {
+        tail_cache_bytes_max: 0,
+        recent_producers_bytes_max,
+        ..manual()
+    };
+    let (dir, _) = on(&disk, config);
+    let log = dir.log(id(0), "t", LogConfig::default()).unwrap();
+    let produce = |sequence| {
+        log.append_as_leader(producer_batch(7, 0, sequence, 1), lead(0))
+            .unwrap()
+    };
+    for sequence in 0..60 {
+        append(&log, 1, 100_000).unwrap();
+        produce(sequence);
+        write_and_flush(&dir);
+    }
+    dir.checkpoint_high_watermarks(&[(id(0), high_watermark)].into())
+        .unwrap();
+    let before = disk.bytes_read();
+    log.truncate_to(70).unwrap();
+    let read = disk.bytes_read() - before;
+    assert!(produce(34).duplicate);
+    assert!(!produce(35).duplicate);
+    read
+}
+
+#[test]
+fn a_truncation_replays_the_log_if_earlier_producer_states_were_freed() {
+    let with_state = truncate_after_checkpoint(1 << 20, 70);
+    let below_high_watermark = truncate_after_checkpoint(1 << 20, 120);
+    let without_budget = truncate_after_checkpoint(0, 70);
+    assert!(
+        below_high_watermark > with_state + MIB,
+        "{below_high_watermark} and {with_state}"
+    );
+    assert_eq!(without_budget, below_high_watermark);
+}

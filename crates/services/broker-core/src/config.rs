@@ -48,6 +48,8 @@ pub struct BrokerConfig {
     pub tail_cache_bytes_max: usize,
     /// Bytes of recently written segments that each directory keeps in the page cache.
     pub page_cache_bytes_max: u64,
+    /// Memory for the earlier producer states of each directory, which shorten truncations.
+    pub recent_producers_bytes_max: usize,
     /// Memory for produce requests and fetch replies.
     pub request_bytes_max: usize,
     /// `replica.lag.time.max.ms`.
@@ -89,6 +91,7 @@ impl BrokerConfig {
             tail_cache_bytes_max: buffer_bytes(memory_limit() / 32, MIB, 32 * MIB) / shares,
             // The rest is for the process, and for consumers that read old segments.
             page_cache_bytes_max: memory_limit() / 4 / shares as u64,
+            recent_producers_bytes_max: buffer_bytes(memory_limit() / 64, MIB, u64::MAX) / shares,
             request_bytes_max: buffer_bytes(memory_limit() / 8, 32 * MIB, 1024 * MIB),
             replica_lag_time_max: settings
                 .millis("replica.lag.time.max.ms")

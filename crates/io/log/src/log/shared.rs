@@ -8,6 +8,7 @@ pub(crate) mod io_errors;
 pub(crate) mod kept_epochs;
 pub(crate) mod mutations;
 mod open_files;
+pub(crate) mod producer_budget;
 mod recent_pages;
 mod reclaiming_file;
 mod retrying_storage;
@@ -41,6 +42,7 @@ use io_errors::IoErrors;
 use kept_epochs::KeptEpochs;
 use mutations::MutationQueue;
 use open_files::OpenFiles;
+use producer_budget::ProducerBudget;
 use recent_pages::RecentPages;
 use retrying_storage::RetryingStorage;
 use tail_cache::TailCache;
@@ -76,6 +78,7 @@ pub(crate) struct DirShared {
     pub(crate) open_files: Arc<OpenFiles>,
     pub(crate) tail_cache: TailCache,
     pub(crate) recent_pages: RecentPages,
+    pub(crate) producer_budget: Arc<ProducerBudget>,
     pub(crate) durable_offsets: DurableOffsetMarks,
     pub(crate) deleted_segments: DeletedSegments,
     pub(crate) trash: Arc<Trash>,
@@ -223,6 +226,7 @@ impl DirShared {
             journal: EpochJournalFile::new(found.journal),
             open_files: files,
             recent_pages: RecentPages::new(config.page_cache_bytes_max),
+            producer_budget: ProducerBudget::new(config.recent_producers_bytes_max),
             tail_cache: TailCache::new(
                 config.tail_cache_bytes_max,
                 Duration::from_millis(config.tail_cache_ms_max),

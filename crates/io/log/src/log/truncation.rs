@@ -9,7 +9,6 @@ use strom_types::Offset;
 use super::epoch_file::StagedEpochFile;
 use super::kept_records::KeptRecords;
 use super::mutate::{FileCut, MutationStep, RemainingWork, ShortenedFile};
-use super::recent_producers::RecentProducers;
 use super::segment_copy::SegmentCopy;
 use super::{Log, LogFiles, LogState, wall_now};
 use crate::epoch_cache::EpochCache;
@@ -366,7 +365,7 @@ impl LogState {
         self.unsynced.clear();
         self.epochs.clear();
         self.producers = Producers::default();
-        self.recent_producers = RecentProducers::default();
+        self.recent_producers.clear();
         self.snapshots.unwritten.clear();
         self.snapshots.bytes_since = 0;
         self.offsets.start = offset;
