@@ -88,7 +88,7 @@ impl BrokerConfig {
                 .opt_int("strom.log.writer.threads")
                 .and_then(|threads| usize::try_from(threads).ok()),
             write_queue_bytes_max: buffer_bytes(memory_limit() / 16, 32 * MIB, 64 * MIB) / shares,
-            tail_cache_bytes_max: buffer_bytes(memory_limit() / 32, MIB, 32 * MIB) / shares,
+            tail_cache_bytes_max: tail_cache_bytes(memory_limit()) / shares,
             // The rest is for the process, and for consumers that read old segments.
             page_cache_bytes_max: memory_limit() / 4 / shares as u64,
             recent_producers_bytes_max: buffer_bytes(memory_limit() / 64, MIB, u64::MAX) / shares,
@@ -164,6 +164,11 @@ pub(crate) fn pauses_deletion(settings: &Settings, image: &Image) -> bool {
         || image.is_paused_by_restore_key() && settings.text("strom.restore.from").is_some()
 }
 
+/// The cache also drops records by age, so only a high write rate fills a large one.
+fn tail_cache_bytes(memory_limit: u64) -> usize {
+    buffer_bytes(memory_limit / 32, MIB, u64::MAX)
+}
+
 /// Buffers shrink with the container's memory, but one record must always fit.
 fn buffer_bytes(share: u64, least: u64, most: u64) -> usize {
     usize::try_from(share.clamp(least, most)).unwrap_or(usize::MAX)
@@ -197,6 +202,12 @@ mod tests {
         assert_eq!(restore_time(&settings(&restored)), Ok(Some(WallMs(2_000))));
         let error = restore_time(&settings(&[("strom.restore.time", "14:03")])).unwrap_err();
         assert!(error.to_string().ends_with("not \"14:03\""), "{error}");
+    }
+
+    #[test]
+    fn the_tail_cache_grows_with_the_memory() {
+        let sizes = [16 * MIB, 1024 * MIB, 32 * 1024 * MIB].map(tail_cache_bytes);
+        assert_eq!(sizes, [1 << 20, 32 << 20, 1 << 30]);
     }
 
     #[test]
