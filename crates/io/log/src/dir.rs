@@ -210,8 +210,11 @@ impl LogDir {
         let logs: Vec<_> = (offsets.iter())
             .filter_map(|(id, offset)| Some((self.get(*id)?, *offset)))
             .collect();
+        let period = self.shared.appended_bytes() / (self.shared.config.page_cache_bytes_max / 2).max(1);
         for (log, offset) in &logs {
             let mut state = log.state.lock();
+            let end = state.offsets.end;
+            state.reads.recent.advance(period, end);
             let released = state.release_recent_producers(*offset);
             drop((state, released));
         }

@@ -116,3 +116,23 @@ fn a_repeated_lookup_reads_only_the_segment_with_the_timestamp() {
     let (first, second) = (look_up(), look_up());
     assert!(second < first, "{second} bytes after {first}");
 }
+
+#[test]
+fn writes_to_other_logs_end_the_time_in_which_records_are_recent() {
+    let config = LogDirConfig {
+        page_cache_bytes_max: 20_000,
+        ..manual()
+    };
+    let (dir, _) = on(&FaultStorage::default(), config);
+    let [log, other] = [0, 1].map(|n| dir.log(id(n), "t", LogConfig::default()).unwrap());
+    let checkpoint = || dir.checkpoint_high_watermarks(&[(id(0), 0)].into()).unwrap();
+    checkpoint();
+    append(&log, 1, 10).unwrap();
+    for is_recent in [true, false] {
+        append(&other, 1, 10_000).unwrap();
+        write_and_flush(&dir);
+        checkpoint();
+        assert_eq!(log.lending().is_recent(0), is_recent);
+    }
+    assert!(log.lending().is_recent(1));
+}

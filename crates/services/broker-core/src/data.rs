@@ -28,7 +28,7 @@ use crate::broker_context::BrokerContext;
 use crate::partition::TransactionCoordinators;
 use crate::partitions::Partitions;
 use disk_reads::DiskReads;
-pub(crate) use disk_reads::StreamDiskReads;
+pub(crate) use disk_reads::{ReadClass, StreamDiskReads};
 use memory_budget::MemoryBudget;
 pub(crate) use memory_budget::{ReplyReservation, SMALL_REPLY_BYTES};
 use produce_streams::ProduceStreams;
@@ -88,7 +88,7 @@ impl BrokerData {
             transactions,
             produce_streams: ProduceStreams::default(),
             check_permits: Arc::new(Semaphore::new(cores)),
-            disk_reads: DiskReads::default(),
+            disk_reads: DiskReads::new(cores),
             remote_reads,
             memory: Arc::new(memory),
         };

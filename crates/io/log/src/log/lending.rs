@@ -71,6 +71,12 @@ impl LendingLog<'_> {
         self.log.state.lock().loans.limit = high_watermark;
     }
 
+    /// Whether the records from `from` on were written so recently that the page cache probably has them. Reads no file.
+    pub fn is_recent(&self, from: Offset) -> bool {
+        let state = self.log.state.lock();
+        from >= state.reads.recent.start(state.offsets.end)
+    }
+
     /// Like [`Log::read`], but returns a range of a file. `None` if the batches have to be read: they
     /// are few or very new, this process has not checked them, another check is due, or something is wrong with them.
     pub fn lend(

@@ -24,6 +24,41 @@ impl Log {
     }
 }
 
+/// Estimates which records are still in the page cache. It holds the directory's latest writes, so time is counted in
+/// periods in which the directory fills half of it. Records of the current and the previous period are recent.
+#[derive(Debug, Default)]
+pub(crate) struct RecentRecords(Option<PeriodStarts>);
+
+/// The log's end when the last two periods began.
+#[derive(Clone, Copy, Debug)]
+struct PeriodStarts {
+    period: u64,
+    previous: Offset,
+    current: Offset,
+}
+
+impl RecentRecords {
+    /// Called regularly with the directory's period and the log's end.
+    pub(crate) fn advance(&mut self, period: u64, end: Offset) {
+        let (previous, current) = match self.0 {
+            None => (end, end),
+            Some(starts) if starts.period == period => (starts.previous, starts.current),
+            Some(starts) => (starts.current, end),
+        };
+        // The log may have been truncated.
+        self.0 = Some(PeriodStarts {
+            period,
+            previous: previous.min(end),
+            current: current.min(end),
+        });
+    }
+
+    /// Where the recent records of a log begin that ends at `end`.
+    pub(super) fn start(&self, end: Offset) -> Offset {
+        self.0.map_or(end, |starts| starts.previous.min(end))
+    }
+}
+
 /// The recent readers of this log's files.
 #[derive(Debug, Default)]
 pub(crate) struct FileReads {
@@ -64,6 +99,28 @@ impl FileReads {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn records_are_recent_until_the_directory_has_filled_its_page_cache() {
+        let mut recent = RecentRecords::default();
+        assert_eq!(recent.start(10), 10, "an earlier process wrote these records");
+        let steps = [
+            (0, 10),
+            (0, 20),
+            (1, 30),
+            (1, 40),
+            (2, 50),
+            (2, 25),
+            (2, 60),
+            (9, 70),
+            (10, 70),
+        ];
+        let starts = steps.map(|(period, end)| {
+            recent.advance(period, end);
+            recent.start(end)
+        });
+        assert_eq!(starts, [10, 10, 10, 10, 30, 25, 25, 25, 70]);
+    }
 
     #[test]
     fn pages_are_kept_only_for_a_second_reader() {

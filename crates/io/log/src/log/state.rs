@@ -7,7 +7,7 @@ use std::time::Instant;
 use strom_types::Offset;
 
 use super::lending::Loans;
-use super::page_cache::FileReads;
+use super::page_cache::{FileReads, RecentRecords};
 use super::recent_producers::RecentProducers;
 use super::record_hold::RecordHolds;
 use super::repeated_loans::RepeatedLoans;
@@ -151,6 +151,7 @@ pub(crate) struct QueueMembership {
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     pub(crate) from_files: FileReads,
+    pub(crate) recent: RecentRecords,
     /// Where recent readers are expected to continue, oldest first.
     pub(crate) hints: Vec<LogPosition>,
     /// Absent in the many logs that never lend.

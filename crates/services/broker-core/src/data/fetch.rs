@@ -199,7 +199,8 @@ impl FetchStream {
                     read_query.read(&read_query.bounds(), true, ReadFrom::Disk { bytes_max, remote })
                 }
             };
-            let (answer, reservation, _read_permit) = reads.run(reservation, remote, read).await;
+            let (answer, reservation, _read_permit) =
+                reads.run(query.read_class(), reservation, remote, read).await;
             if let Answer::Reply(mut reply) = answer {
                 reply.head.times = Some(query.times(clock.mono()));
                 let permit = reservation.shrink(reply.payload.len());

@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const REQUESTS_SHARE: usize = 4;
 /// Share of the replies' budget that may be queued on one stream, twice: for replies from memory and from disk, or, for
 /// share groups, in the queue and before it. A gateway has five shares for fetches and four for share groups, so a
-/// quarter remains for others even if it receives nothing.
+/// quarter remains for others even if it receives nothing, less the replies that wait for room in these queues.
 const STREAM_SHARE: usize = 24;
 const FETCH_SHARES: u32 = 5;
 /// Replies up to this size need no reservation. The number of queries limits them.

@@ -16,6 +16,7 @@ use strom_telemetry::continued_span;
 use strom_types::{ErrorCode, LeaderEpoch, Mono, Offset, TopicIdPartition};
 use tracing::Span;
 
+use super::disk_reads::ReadClass;
 use super::pending_reply::micros;
 use super::remote_reads::{RemoteOutcomes, RemoteRead};
 use crate::partition::{FetchedPartition, Partition, PartitionRead, Reader, Source, Wake, WakeAt};
@@ -197,6 +198,21 @@ impl Query {
             Err(code) => Err(*code),
         };
         self.partitions.iter().map(admit).collect()
+    }
+
+    /// One partition that needs the disk makes the whole read cold.
+    pub(super) fn read_class(&self) -> ReadClass {
+        let is_cold = |fetch: &PartitionFetch| {
+            let partition = fetch.partition.as_ref();
+            partition.is_ok_and(|partition| {
+                partition.needs_object_store(fetch.offset)
+                    || !partition.log().lending().is_recent(fetch.offset)
+            })
+        };
+        match self.partitions.iter().any(is_cold) {
+            true => ReadClass::Cold,
+            false => ReadClass::Recent,
+        }
     }
 
     /// The partitions whose records only the object store has.

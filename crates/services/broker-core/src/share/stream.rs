@@ -20,7 +20,7 @@ use super::open_groups::OpenGroups;
 use super::pending_reply::PendingReply;
 use super::session::ShareSession;
 use super::stream_replies::{ReplyMemory, StreamReplies};
-use crate::data::{QueryWake, RemoteOutcomes, RemoteRead, StreamDiskReads, StreamRemoteReads};
+use crate::data::{QueryWake, ReadClass, RemoteOutcomes, RemoteRead, StreamDiskReads, StreamRemoteReads};
 use crate::partition::Wake;
 
 pub(super) async fn serve(
@@ -233,7 +233,8 @@ impl ShareStream {
                 let is_open = reading.session.is_open();
                 is_open.then(|| reading.attempt_from_disk(bytes_max, &remote, &waking))
             };
-            let (attempt, reservation, _read_permit) = reads.run(reservation, remote, read).await;
+            let (attempt, reservation, _read_permit) =
+                reads.run(ReadClass::Cold, reservation, remote, read).await;
             let attempt = attempt.map(|attempt| {
                 let memory = ReplyMemory::of_read(reservation, unsent, attempt.bytes());
                 fetch.finish_from_disk(attempt, memory, &waker)
