@@ -9,6 +9,7 @@ mod failed_points;
 mod gateway_leases;
 mod heartbeat;
 mod hold_limit;
+mod hold_obstacles;
 mod in_flight;
 mod model;
 mod quota_shares;

@@ -101,6 +101,9 @@ pub const SAFE_MODE_LEVEL: i32 = 10;
 /// copy that such a partition waits for.
 pub(crate) const POSTPONED_PARTITIONS_LEVEL: i32 = 10;
 
+/// A hold begins only when all brokers have reported that they are ready. Older brokers would not answer.
+pub(crate) const PREPARED_HOLDS_LEVEL: i32 = 10;
+
 /// The nodes' files vote on the settings for durability and deletion. Older processes would follow their own files.
 pub(crate) const CLUSTER_SETTINGS_LEVEL: i32 = 10;
 

@@ -15,6 +15,7 @@ mod features;
 mod foreign_records;
 mod image;
 mod inherited_configs;
+mod led_partitions;
 mod liveness;
 mod log_comparison;
 mod log_levels;
@@ -61,6 +62,7 @@ pub use image::{
     RestoreOrigin, RestorePointImage, RestoredCluster, SCHEMA_IDS_LEVEL, Safeguards, SchemaIds, TopicImage,
     TopicRestore, UnknownConfigResource, UserCredentials, Witnesses,
 };
+pub use led_partitions::LedPartitions;
 pub use liveness::{replica_is_online, restoring_broker};
 pub use log_levels::log_directives_of;
 pub use partition_change::{ChangedPartition, PartitionChange, change_partition};

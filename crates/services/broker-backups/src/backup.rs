@@ -32,6 +32,7 @@ use strom_broker_core::broker_context::Images;
 use strom_broker_core::remote_log::RemoteStorage;
 use strom_grpc_client::Peers;
 use strom_locks::Mutex;
+use strom_metadata::LedPartitions;
 use strom_types::{Offset, TopicIdPartition};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
@@ -63,6 +64,8 @@ struct Inner {
     /// `None` without `strom.object.store.url`.
     store: Option<BackupStore>,
     state: Mutex<State>,
+    /// As of the last hold or preparation.
+    led: Mutex<LedPartitions>,
     part_collected: Notify,
     copies: Semaphore,
     /// Locked while a cleanup runs.
@@ -122,6 +125,7 @@ impl Backup {
             deletion_checks: DeletionChecks::new(),
         };
         let inner = Inner {
+            led: Mutex::new(LedPartitions::new(broker.id())),
             broker,
             images,
             peers,

@@ -28,13 +28,22 @@ pub(super) struct HoldLimit {
     slow: u32,
     /// When the current hold began, and its limit.
     current: Option<(Mono, Duration)>,
+    /// How long its preparation took, which has the same limit.
+    preparation: Duration,
 }
 
 impl HoldLimit {
+    /// Call this for the preparation, if there is one, and again for the hold.
     pub(super) fn begin(&mut self, image: &Image, now: Mono) -> Duration {
+        self.preparation = self.current.map_or(Duration::ZERO, |(began, _)| now.since(began));
         let limit = restore_point_hold_max(image, HOLD_MAX * (1 << self.doublings));
         self.current = Some((now, limit));
         limit
+    }
+
+    /// The current hold does not count.
+    pub(super) fn cancel(&mut self) {
+        self.current = None;
     }
 
     /// Does nothing if no hold has begun.
@@ -42,7 +51,7 @@ impl HoldLimit {
         let Some((began, limit)) = self.current.take() else {
             return;
         };
-        let took = now.since(began);
+        let took = now.since(began).max(self.preparation);
         self.slow = if took > limit * 3 / 4 {
             self.slow.saturating_add(1)
         } else {
@@ -59,6 +68,20 @@ impl HoldLimit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn slow_preparations_keep_the_limit_although_the_holds_are_quick() {
+        let (image, mut limit) = (Image::empty(), HoldLimit::default());
+        let limits = [(); 7].map(|()| {
+            let (allowed, needed) = (limit.begin(&image, Mono(0)), Duration::from_millis(70));
+            if needed < allowed {
+                limit.begin(&image, Mono(0) + needed);
+            }
+            limit.end(Mono(0) + allowed.min(needed));
+            allowed.as_millis()
+        });
+        assert_eq!(limits, [50, 50, 50, 100, 100, 100, 100]);
+    }
 
     #[test]
     fn the_limit_follows_the_time_that_holds_take() {

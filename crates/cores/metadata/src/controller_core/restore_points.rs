@@ -1,6 +1,9 @@
 //! Restore points: moments of the whole cluster. All brokers stop their high watermarks, a record is committed, and all
 //! go on. So everything that was visible before the record belongs to the restore point, and nothing that was appended
 //! after it. Then the brokers store it.
+//!
+//! The brokers are first asked whether they are ready, so that a slow one does not stop the others in vain. The hold
+//! relies on none of these answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -13,10 +16,11 @@ use strom_types::{BrokerEpoch, BrokerId, MetadataOffset, Mono, WallMs};
 
 use super::failed_points::FailedPoints;
 use super::hold_limit::HoldLimit;
+use super::hold_obstacles::hold_obstacle;
 use super::model::{BrokerCommand, RestorePointStatus};
 use super::stored_points::{StoredPoint, StoredPoints};
 use crate::commands::ControllerSettings;
-use crate::features::{BACKUP_LEVEL, POSTPONED_PARTITIONS_LEVEL, STROM_VERSION};
+use crate::features::{POSTPONED_PARTITIONS_LEVEL, PREPARED_HOLDS_LEVEL};
 use crate::image::Image;
 use crate::liveness::brokers_to_hold;
 use crate::topic_settings::ClusterConfigs;
@@ -40,6 +44,12 @@ fn connection_lost(broker: BrokerId) -> String {
 #[derive(Debug)]
 enum Phase {
     Idle,
+    /// High watermarks and the metadata still advance.
+    Preparing {
+        /// Brokers that are not ready yet.
+        waiting: BTreeSet<BrokerId>,
+        until: Mono,
+    },
     Holding {
         /// Brokers that have not stopped their high watermarks yet.
         waiting: BTreeSet<BrokerId>,
@@ -146,6 +156,7 @@ impl RestorePoints {
     /// The leadership has ended. The brokers end their holds by themselves.
     pub(super) fn reset(&mut self) {
         self.phase = Phase::Idle;
+        self.hold_limit.cancel();
         self.commands.clear();
         self.failed = FailedPoints::default();
     }
@@ -187,7 +198,9 @@ impl RestorePoints {
     pub(super) fn next_wakeup(&self) -> Option<Mono> {
         match &self.phase {
             Phase::Idle => self.due,
-            Phase::Holding { until, .. } | Phase::Storing { until, .. } => Some(*until),
+            Phase::Preparing { until, .. } | Phase::Holding { until, .. } | Phase::Storing { until, .. } => {
+                Some(*until)
+            }
             Phase::Recording(_) => None,
         }
     }
@@ -208,8 +221,11 @@ impl RestorePoints {
     pub(super) fn advance(&mut self, at: &RestorePointContext<'_>) -> MetadataWork {
         match &self.phase {
             Phase::Idle if self.due.is_some_and(|due| due <= at.now) => self.begin(at),
+            Phase::Preparing { waiting, .. } if waiting.is_empty() => self.begin(at),
             Phase::Holding { waiting, .. } if waiting.is_empty() => return self.record(at),
-            Phase::Holding { waiting, until, .. } if *until <= at.now => {
+            Phase::Preparing { waiting, until } | Phase::Holding { waiting, until, .. }
+                if *until <= at.now =>
+            {
                 let silent: Vec<String> = waiting.iter().map(ToString::to_string).collect();
                 let silent = silent.join(", ");
                 self.fail(at.now, format!("no answer in time from broker {silent}"));
@@ -236,66 +252,51 @@ impl RestorePoints {
         self.interval = Duration::from_millis(interval);
     }
 
+    /// Begins the preparation or the hold. The metadata may change in between, so both check it.
     fn begin(&mut self, at: &RestorePointContext<'_>) {
         self.configure(at.image, at.settings);
         self.enabled_at = self.is_enabled.then(|| self.enabled_at.unwrap_or(at.wall));
         if !self.is_enabled {
-            self.due = None;
+            self.hold_limit.cancel();
+            (self.phase, self.due) = (Phase::Idle, None);
             return;
         }
         self.brokers = brokers_to_hold(at.image);
-        if let Some(obstacle) = self.obstacle_in(at.image) {
+        if let Some(obstacle) = hold_obstacle(at.image, &self.brokers, &self.connected) {
             return self.fail(at.now, obstacle);
         }
         if !self.rules.hold_all_brokers {
             self.brokers.pop();
         }
-        self.hold += 1;
+        let hold_max = self.hold_limit.begin(at.image, at.now);
+        let hold_max_ms = u32::try_from(hold_max.as_millis()).unwrap_or(u32::MAX);
+        let (waiting, until) = (self.brokers.iter().copied().collect(), at.now + hold_max);
+        let metadata_index = at.image.index.get();
+        if matches!(self.phase, Phase::Idle) {
+            self.hold += 1;
+            if at.image.feature_level() >= PREPARED_HOLDS_LEVEL {
+                self.phase = Phase::Preparing { waiting, until };
+                return self.send(&Command::Prepare(v1::PrepareHold {
+                    metadata_index,
+                    hold_max_ms,
+                }));
+            }
+        }
         // Most obstacles end within seconds, and a complete restore point is worth that wait.
         let is_lasting = self.failed.obstacle().is_some() || self.stored.postponed().is_some();
         self.allows_postponing = is_lasting && at.image.feature_level() >= POSTPONED_PARTITIONS_LEVEL;
         self.due = Some(at.now + self.interval);
-        let hold_max = self.hold_limit.begin(at.image, at.now);
         self.phase = Phase::Holding {
-            waiting: self.brokers.iter().copied().collect(),
+            waiting,
             has_changes: false,
-            until: at.now + hold_max,
+            until,
         };
         self.send(&Command::Begin(v1::BeginHold {
-            metadata_index: at.image.index.get(),
+            metadata_index,
             stored: self.stored.last(),
             oldest: self.oldest,
-            hold_max_ms: u32::try_from(hold_max.as_millis()).unwrap_or(u32::MAX),
+            hold_max_ms,
         }));
-    }
-
-    /// Why no restore point can be taken now.
-    fn obstacle_in(&self, image: &Image) -> Option<String> {
-        let level = image.feature_level();
-        if level < BACKUP_LEVEL {
-            return Some(format!(
-                "backups need {STROM_VERSION} {BACKUP_LEVEL}, and the cluster runs at {level}. Once all nodes run a \
-                 version that supports it, raise it: strom features upgrade"
-            ));
-        }
-        if image
-            .restored_cluster()
-            .is_some_and(|restored| !restored.is_complete)
-        {
-            return Some("the cluster does not have all topics of its backup yet".to_owned());
-        }
-        if level < POSTPONED_PARTITIONS_LEVEL && image.is_being_restored() {
-            return Some("the cluster does not have all records of its own backup yet".to_owned());
-        }
-        let is_away = |id: &&BrokerId| {
-            let epoch = image.broker(**id).map(|broker| broker.epoch);
-            self.connected.get(*id).copied() != epoch
-        };
-        match self.brokers.iter().find(is_away) {
-            Some(id) => Some(format!("broker {id} is not connected to the active controller")),
-            None if self.brokers.is_empty() => Some("no broker is in service".to_owned()),
-            None => None,
-        }
     }
 
     /// All high watermarks stand still.
@@ -367,6 +368,9 @@ impl RestorePoints {
     pub(super) fn report(&mut self, broker: BrokerId, report: v1::RestorePointReport, now: Mono) {
         let is_current = report.hold == self.hold && self.brokers.contains(&broker);
         match (report.report, &mut self.phase) {
+            (Some(Report::Ready(_)), Phase::Preparing { waiting, .. }) if is_current => {
+                waiting.remove(&broker);
+            }
             (
                 Some(Report::Held(held)),
                 Phase::Holding {
@@ -381,7 +385,10 @@ impl RestorePoints {
                     .chain(held.oldest)
                     .max_by_key(|id| id.index);
             }
-            (Some(Report::Obstacle(reason)), Phase::Holding { .. } | Phase::Storing { .. }) if is_current => {
+            (
+                Some(Report::Obstacle(reason)),
+                Phase::Preparing { .. } | Phase::Holding { .. } | Phase::Storing { .. },
+            ) if is_current => {
                 self.fail(now, format!("broker {broker}: {reason}"));
             }
             (Some(Report::Stored(stored)), Phase::Storing { point, .. }) if is_current => {
@@ -391,7 +398,7 @@ impl RestorePoints {
                 self.succeed();
             }
             // During a hold, the brokers already know which restore point the next one continues.
-            (Some(Report::Stored(stored)), Phase::Idle | Phase::Storing { .. }) => {
+            (Some(Report::Stored(stored)), Phase::Idle | Phase::Preparing { .. } | Phase::Storing { .. }) => {
                 if let Some((_, point)) = self.given_up.take_if(|(hold, _)| *hold == report.hold) {
                     self.stored.add(point, stored);
                 }
@@ -414,7 +421,7 @@ impl RestorePoints {
                 self.end_hold(None);
                 self.given_up = Some((self.hold, point));
             }
-            Phase::Idle => {}
+            Phase::Idle | Phase::Preparing { .. } => {}
         }
         self.phase = Phase::Idle;
         // Perhaps the writer cannot reach the object store.

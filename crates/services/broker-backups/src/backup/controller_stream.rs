@@ -88,6 +88,14 @@ impl Backup {
             let next = next.map_err(|status| status.to_string())?;
             let command = next.ok_or("the controller ended it")?;
             match command.command {
+                Some(Command::Prepare(prepare)) => match self.prepare_hold(prepare).await {
+                    Ok(()) => {
+                        reports
+                            .send(command.hold, Report::Ready(v1::ReadyForHold {}))
+                            .await
+                    }
+                    Err(error) => reports.failed(command.hold, &error).await,
+                },
                 Some(Command::Begin(begin)) => match self.hold(command.hold, begin).await {
                     Ok(held) => reports.send(command.hold, Report::Held(held)).await,
                     Err(error) => reports.failed(command.hold, &error).await,

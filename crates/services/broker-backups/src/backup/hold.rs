@@ -46,24 +46,32 @@ fn delayed_deletions(partitions: &BTreeMap<TopicIdPartition, HeldPartition>) -> 
 }
 
 impl Backup {
-    /// Stops the high watermarks. Returns the report for the controller.
-    pub(super) async fn hold(
-        &self,
-        hold: u64,
-        begin: v1::BeginHold,
-    ) -> Result<v1::HighWatermarksHeld, BackupError> {
+    /// Does the work of a hold that needs no pause, and fails if the hold would.
+    pub(super) async fn prepare_hold(&self, prepare: v1::PrepareHold) -> Result<(), BackupError> {
+        self.check_store_for_hold()?;
+        self.wait_for_hold(prepare.metadata_index, prepare.hold_max_ms)
+            .await?;
+        let inner = self.inner.clone();
+        join(spawn_blocking(move || inner.led.lock().update(&(inner.images)()))).await;
+        Ok(())
+    }
+
+    fn check_store_for_hold(&self) -> Result<(), BackupError> {
         let store = self.store()?;
         self.check_first_point(store)?;
         // The record of another restore point would hide that the store has later ones than the metadata.
         match store.storage.store.access() {
-            Access::Granted => {}
-            Access::Undecided => return Err(BackupError::StoreUnchecked),
-            Access::ReadOnly(error) | Access::Refused(error) => return Err(error.into()),
+            Access::Granted => Ok(()),
+            Access::Undecided => Err(BackupError::StoreUnchecked),
+            Access::ReadOnly(error) | Access::Refused(error) => Err(error.into()),
         }
-        self.begin_hold(&begin);
-        let index = MetadataOffset(begin.metadata_index);
+    }
+
+    /// Waits until the partitions have applied the metadata of a hold. Returns how long the controller waits.
+    async fn wait_for_hold(&self, metadata_index: u64, hold_max_ms: u32) -> Result<Duration, BackupError> {
+        let index = MetadataOffset(metadata_index);
         let mut applied = self.inner.broker.applied().subscribe();
-        let asked = Duration::from_millis(begin.hold_max_ms.into());
+        let asked = Duration::from_millis(hold_max_ms.into());
         let hold_max = restore_point_hold_max(&(self.inner.images)(), asked);
         // So that the controller learns the cause.
         let reached = timeout(hold_max * 4 / 5, applied.wait_for(|applied| *applied >= index)).await;
@@ -71,16 +79,32 @@ impl Backup {
             return Err(BackupError::MetadataBehind);
         }
         // A config of this broker alone may have changed. Its logs would then count as empty.
-        if !self.usage().is_enabled {
-            return Err(BackupError::Disabled);
+        match self.usage().is_enabled {
+            true => Ok(hold_max),
+            false => Err(BackupError::Disabled),
         }
+    }
+
+    /// Stops the high watermarks. Returns the report for the controller. It does not rely on a preparation, because older
+    /// controllers request none.
+    pub(super) async fn hold(
+        &self,
+        hold: u64,
+        begin: v1::BeginHold,
+    ) -> Result<v1::HighWatermarksHeld, BackupError> {
+        self.check_store_for_hold()?;
+        self.begin_hold(&begin);
+        let hold_max = self
+            .wait_for_hold(begin.metadata_index, begin.hold_max_ms)
+            .await?;
         let (context, image) = (self.inner.broker.context(), (self.inner.images)());
         let since = self.inner.broker.clock().mono();
         context.pause_high_watermarks(hold_max.saturating_mul(HOLD_FACTOR));
-        let (id, partitions) = (self.inner.broker.id(), self.inner.broker.partitions().clone());
+        let (inner, partitions) = (self.inner.clone(), self.inner.broker.partitions().clone());
         let note_ends = move || -> BTreeMap<TopicIdPartition, HeldPartition> {
-            let led = image.partitions().filter(|(_, state)| state.leader == Some(id));
-            let held = led.filter_map(|(key, _)| {
+            let mut led = inner.led.lock();
+            led.update(&image);
+            let held = led.keys().filter_map(|key| {
                 let partition = partitions.get(key)?;
                 let end = partition.held_end()?;
                 Some((

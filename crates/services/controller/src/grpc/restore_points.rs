@@ -16,8 +16,8 @@ use super::Service;
 use super::gateway::{leadership_lost, leading_term};
 use crate::active::{CommandSender, NewBrokerStream};
 
-/// Commands that a broker may not have read yet. Each restore point has two.
-const COMMANDS_AHEAD: usize = 8;
+/// Commands that a broker may not have read yet. Each restore point has up to four.
+const COMMANDS_AHEAD: usize = 16;
 
 impl Service {
     pub(super) fn restore_point_stream(

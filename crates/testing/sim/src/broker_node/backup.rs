@@ -48,6 +48,8 @@ pub(super) struct Backup {
     needs: BackupNeeds,
     /// The stream to the active controller.
     stream: Option<Link>,
+    /// A hold for which this broker is ready once it has the metadata.
+    preparing: Option<(u64, v1::PrepareHold)>,
     /// A hold that begins once this broker has the metadata.
     begun: Option<(u64, v1::BeginHold)>,
     held: Option<HeldPartitions>,
@@ -86,6 +88,7 @@ impl Backup {
             participant: Participant::new(limits),
             needs: BackupNeeds::default(),
             stream: None,
+            preparing: None,
             begun: None,
             held: None,
             upload: None,
@@ -138,6 +141,7 @@ impl<'a> BackupParticipant<'a> {
     pub(super) fn run(&mut self) {
         if self.ctx.scenario == Scenario::Backups {
             self.connect();
+            self.prepare_hold();
             self.hold();
             self.advance_upload();
             self.advance_copies();
@@ -196,7 +200,11 @@ impl<'a> BackupParticipant<'a> {
         if process.backup.stream.is_some_and(is_open) {
             return;
         }
-        (process.backup.begun, process.backup.held) = (None, None);
+        (
+            process.backup.preparing,
+            process.backup.begun,
+            process.backup.held,
+        ) = (None, None, None);
         process.backup.stream = self.ctx.connect(own, to);
         let hello = v1::RestorePointHello {
             broker_id: self.node.id().get(),
@@ -226,6 +234,12 @@ impl<'a> BackupParticipant<'a> {
         }
         let hold = command.hold;
         match command.command {
+            Some(Command::Prepare(prepare)) => {
+                if let Some(backup) = self.backup() {
+                    backup.preparing = Some((hold, prepare));
+                }
+                self.prepare_hold();
+            }
             Some(Command::Begin(begin)) => {
                 if let Some(process) = &mut self.node.process {
                     process.backup.begun = Some((hold, begin));
@@ -234,6 +248,17 @@ impl<'a> BackupParticipant<'a> {
             }
             Some(Command::End(end)) => self.end_hold(hold, end.taken),
             Some(Command::Stored(_)) | None => {}
+        }
+    }
+
+    fn prepare_hold(&mut self) {
+        let Some(process) = &mut self.node.process else {
+            return;
+        };
+        let index = process.image.index.get();
+        let is_ready = |(_, prepare): &mut (u64, v1::PrepareHold)| prepare.metadata_index <= index;
+        if let Some((hold, _)) = process.backup.preparing.take_if(is_ready) {
+            self.report(hold, Report::Ready(v1::ReadyForHold {}));
         }
     }
 

@@ -108,6 +108,7 @@ impl Cluster {
         let open = open.filter(|_| self.is_in_transaction && *broker == BrokerId(1));
         let open = open.map(|topic| topic_id_bytes(topic.id));
         let report = match &command.command {
+            Some(BrokerOrder::Prepare(_)) => Report::Ready(v1::ReadyForHold {}),
             Some(BrokerOrder::Begin(_)) => Report::Held(v1::HighWatermarksHeld {
                 has_changes: self.has_changes,
                 oldest: None,

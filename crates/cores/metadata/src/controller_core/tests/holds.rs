@@ -7,7 +7,7 @@ use strom_types::BrokerId;
 
 use super::deletions::leader;
 use super::{Node, at};
-use crate::features::BACKUP_LEVEL;
+use crate::features::{BACKUP_LEVEL, PREPARED_HOLDS_LEVEL};
 use crate::testing::World;
 
 /// A controller with one broker.
@@ -120,4 +120,54 @@ fn brokers_learn_how_far_the_cleanup_has_come() {
         assert_eq!(begin.oldest, point(passed_on));
         hold = next;
     }
+}
+
+/// Runs three brokers for 2.5 s, which is two attempts if they fail. Brokers 1 and 2 are ready at once. Returns how often
+/// a broker was asked whether it is ready, and how often one had to stop its high watermarks.
+fn preparations_and_holds(level: i32, third: Option<&Report>) -> (usize, usize) {
+    let mut node = leader(World::with_active(&[1, 2, 3]).at_level(level).image, 0);
+    let (mut preparations, mut holds) = (0, 0);
+    for ms in (10..2_500).step_by(10) {
+        let next = node.next(ms);
+        if let Some(batch) = next.batch {
+            node.commit(&batch, ms);
+        }
+        for sent in next.commands {
+            let report = match sent.command.command {
+                Some(Command::Prepare(_)) => {
+                    preparations += 1;
+                    match sent.broker {
+                        BrokerId(3) => third.cloned(),
+                        _ => Some(Report::Ready(v1::ReadyForHold {})),
+                    }
+                }
+                Some(Command::Begin(_)) => {
+                    holds += 1;
+                    None
+                }
+                _ => None,
+            };
+            let hold = sent.command.hold;
+            node.core
+                .restore_point_report(sent.broker, v1::RestorePointReport { hold, report }, at(ms));
+        }
+    }
+    (preparations, holds)
+}
+
+#[test]
+fn no_high_watermark_stops_while_one_broker_is_not_ready() {
+    let obstacle = Report::Obstacle("no object store".to_owned());
+    assert_eq!(preparations_and_holds(PREPARED_HOLDS_LEVEL, None), (6, 0));
+    assert_eq!(
+        preparations_and_holds(PREPARED_HOLDS_LEVEL, Some(&obstacle)),
+        (6, 0)
+    );
+    let ready = Report::Ready(v1::ReadyForHold {});
+    assert_eq!(preparations_and_holds(PREPARED_HOLDS_LEVEL, Some(&ready)), (6, 6));
+}
+
+#[test]
+fn brokers_of_an_older_release_are_not_asked_whether_they_are_ready() {
+    assert_eq!(preparations_and_holds(PREPARED_HOLDS_LEVEL - 1, None), (0, 6));
 }

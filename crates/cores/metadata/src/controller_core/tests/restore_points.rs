@@ -13,7 +13,7 @@ use strom_types::{BrokerId, MetadataOffset, Mono, WallMs};
 use super::at;
 use crate::commands::{BrokerChange, Command, ControllerSettings};
 use crate::controller_core::{ControllerCore, CoreConfig, RequestId, RestorePointRules};
-use crate::features::{BACKUP_LEVEL, STROM_VERSION};
+use crate::features::{BACKUP_LEVEL, PREPARED_HOLDS_LEVEL, STROM_VERSION};
 use crate::image::Image;
 use crate::testing::{TestBroker, image_with_brokers};
 
@@ -62,7 +62,12 @@ impl World {
         let mut image = image_with_brokers(&brokers);
         let level = v1::metadata_record::Record::Feature(v1::FeatureRecord {
             name: STROM_VERSION.into(),
-            level: BACKUP_LEVEL,
+            // Holds with and without a preparation.
+            level: if seed.is_multiple_of(2) {
+                PREPARED_HOLDS_LEVEL
+            } else {
+                BACKUP_LEVEL
+            },
             level_in_use: 0,
         });
         let level = v1::MetadataRecord { record: Some(level) };
@@ -199,6 +204,10 @@ impl World {
     }
 
     fn obey(&mut self, id: i32, command: &v1::RestorePointCommand) -> Result<(), String> {
+        if let Some(BrokerOrder::Prepare(_)) = command.command {
+            self.report(id, command.hold, Report::Ready(v1::ReadyForHold {}));
+            return Ok(());
+        }
         let visible = self.visible();
         self.at_hold.entry(command.hold).or_insert(visible);
         let broker = self.brokers.get_mut(&id).expect("exists");
