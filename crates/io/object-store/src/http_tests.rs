@@ -17,6 +17,7 @@ use crate::answers::CheckedConnector;
 use crate::{Error, ErrorKind, ObjectStore, RequestKind, SettingsError};
 
 mod evidence;
+mod parallel_parts;
 mod settings;
 mod slow_links;
 

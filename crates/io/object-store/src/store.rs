@@ -11,6 +11,7 @@ use object_store::path::Path;
 use object_store::{GetOptions, ObjectStoreExt};
 use strom_config::ObjectStoreUrl;
 use strom_types::root_cause;
+use tokio::sync::Semaphore;
 
 use crate::access::{Access, AccessGate};
 use crate::answers::CheckedConnector;
@@ -36,6 +37,8 @@ pub struct ObjectStore {
     pub(crate) url: Arc<str>,
     /// The folder in the bucket that all names are relative to.
     root: Path,
+    /// See [`ObjectStore::with_parallel_parts`].
+    parallel_bytes: Arc<Semaphore>,
 }
 
 impl fmt::Display for ObjectStore {
@@ -126,6 +129,7 @@ impl ObjectStore {
             },
             url: url.into(),
             root: prefix.into(),
+            parallel_bytes: Arc::new(Semaphore::new(0)),
         }
     }
 
@@ -136,6 +140,13 @@ impl ObjectStore {
         let mut store = self.clone();
         store.requests.deadline = deadline;
         store
+    }
+
+    /// Each upload may always send one part at a time. All uploads of this store and its clones share `bytes_max` for
+    /// further parts.
+    pub fn with_parallel_parts(mut self, bytes_max: usize) -> ObjectStore {
+        self.parallel_bytes = Arc::new(Semaphore::new(bytes_max.min(Semaphore::MAX_PERMITS)));
+        self
     }
 
     /// For a process that writes and deletes. If the store is a folder, the first request finds or creates a marker
@@ -187,7 +198,12 @@ impl ObjectStore {
 
     /// Begins an object of any size.
     pub fn upload(&self, name: &str) -> Upload {
-        Upload::new(self.requests.clone(), name, self.path(name))
+        Upload::new(
+            self.requests.clone(),
+            self.parallel_bytes.clone(),
+            name,
+            self.path(name),
+        )
     }
 
     /// Reads a whole object, unless it has more than `bytes_max`.

@@ -8,7 +8,8 @@ use object_store::multipart::PartId;
 use object_store::path::Path;
 use object_store::{MultipartId, MultipartUpload, ObjectStoreExt, PutPayload};
 use tokio::runtime::Handle;
-use tokio::task::JoinSet;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::{JoinError, JoinSet};
 
 use crate::backend::{Backend, Service};
 use crate::error::Error;
@@ -18,7 +19,7 @@ use crate::requests::Requests;
 
 /// Services want at least 5 MiB.
 const PART_BYTES: usize = 32 * 1024 * 1024;
-/// Two parts are in memory.
+/// An upload has at least two parts in memory.
 const PART_BYTES_MAX: usize = 2 * 1024 * 1024 * 1024;
 /// Cloudflare R2 wants parts of equal size, so they grow only after the first 5,000.
 const EQUAL_PARTS_BYTES: u64 = 5_000 * PART_BYTES as u64;
@@ -41,23 +42,30 @@ pub struct Upload {
     sent_bytes: u64,
     /// `None` until the first part is full. Smaller objects need one request.
     session: Option<Session>,
-    /// The part that is on its way, if any. Its id is `None` in a local store.
-    sending: JoinSet<Result<Option<PartId>, Error>>,
+    /// The parts that are on their way.
+    sending: JoinSet<PartOutcome>,
+    /// One permit, so that an upload never depends on other uploads.
+    own_part: Arc<Semaphore>,
+    /// The bytes for further parts, shared by all uploads of the store.
+    shared_bytes: Arc<Semaphore>,
 }
+
+/// The index and the id of a part. `None` in a local store.
+type PartOutcome = Result<Option<(usize, PartId)>, Error>;
 
 enum Session {
     Service {
         service: Arc<dyn Service>,
         id: MultipartId,
-        /// The complete parts.
-        parts: Vec<PartId>,
+        /// `None` until a part has arrived.
+        parts: Vec<Option<PartId>>,
     },
     /// In a folder or in memory. It deletes itself if it is dropped.
     Local(Box<dyn MultipartUpload>),
 }
 
 impl Upload {
-    pub(crate) fn new(requests: Requests, name: &str, path: Path) -> Self {
+    pub(crate) fn new(requests: Requests, shared_bytes: Arc<Semaphore>, name: &str, path: Path) -> Self {
         Upload {
             requests,
             name: name.to_owned(),
@@ -67,11 +75,13 @@ impl Upload {
             sent_bytes: 0,
             session: None,
             sending: JoinSet::new(),
+            own_part: Arc::new(Semaphore::new(1)),
+            shared_bytes,
         }
     }
 
-    /// Takes the next bytes. While one part is on its way, the next one is filled. When that is full, too, this
-    /// waits.
+    /// Takes the next bytes. While parts are on their way, the next one is filled. When that is full and the store has
+    /// no memory for another part, this waits.
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         while self.buffered_bytes + bytes.len() >= part_bytes(self.sent_bytes) {
             let rest = bytes.split_off(part_bytes(self.sent_bytes) - self.buffered_bytes);
@@ -99,7 +109,9 @@ impl Upload {
         if self.buffered_bytes > 0 {
             self.send_part().await?;
         }
-        self.wait_for_part().await?;
+        while let Some(outcome) = self.sending.join_next().await {
+            self.record_part(outcome)?;
+        }
         self.complete().await?;
         self.session = None;
         Ok(self.sent_bytes)
@@ -112,12 +124,12 @@ impl Upload {
         }
     }
 
-    /// Sends the buffer as the next part, once the previous part has arrived.
+    /// Sends the buffer as the next part, once there is memory for it.
     async fn send_part(&mut self) -> Result<(), Error> {
         if self.session.is_none() {
             self.session = Some(self.begin().await?);
         }
-        self.wait_for_part().await?;
+        let permit = self.reserve_part().await?;
         let content = PutPayload::from_iter(take(&mut self.buffer));
         let bytes = take(&mut self.buffered_bytes);
         self.sent_bytes += bytes as u64;
@@ -126,7 +138,9 @@ impl Upload {
         match &mut self.session {
             Some(Session::Service { service, id, parts }) => {
                 let (service, id, index) = (Arc::clone(service), id.clone(), parts.len());
+                parts.push(None);
                 self.sending.spawn(async move {
+                    let _permit = permit;
                     let send = |_| {
                         let (service, path, id) = (Arc::clone(&service), path.clone(), id.clone());
                         let content = content.clone();
@@ -134,12 +148,13 @@ impl Upload {
                     };
                     let part = requests.run(Request { kind, name: &name }, send).await?;
                     requests.metrics.count_bytes(kind, bytes);
-                    Ok(Some(part))
+                    Ok(Some((index, part)))
                 });
             }
             Some(Session::Local(upload)) => {
                 let sent = upload.put_part(content);
                 self.sending.spawn(async move {
+                    let _permit = permit;
                     requests.run_once(Request { kind, name: &name }, sent).await?;
                     requests.metrics.count_bytes(kind, bytes);
                     Ok(None)
@@ -170,16 +185,30 @@ impl Upload {
         Ok(Session::Local(self.requests.run(self.request(), create).await?))
     }
 
-    async fn wait_for_part(&mut self) -> Result<(), Error> {
-        let Some(sent) = self.sending.join_next().await else {
-            return Ok(());
-        };
+    /// Waits until the buffer may be sent. Fails as soon as an earlier part has failed.
+    async fn reserve_part(&mut self) -> Result<OwnedSemaphorePermit, Error> {
+        let bytes = u32::try_from(self.buffered_bytes).unwrap_or(u32::MAX);
+        loop {
+            let (own, shared) = (self.own_part.clone(), self.shared_bytes.clone());
+            // The semaphores are never closed.
+            tokio::select! {
+                biased;
+                Some(outcome) = self.sending.join_next() => self.record_part(outcome)?,
+                Ok(permit) = own.acquire_owned() => return Ok(permit),
+                Ok(permit) = shared.acquire_many_owned(bytes) => return Ok(permit),
+            }
+        }
+    }
+
+    fn record_part(&mut self, outcome: Result<PartOutcome, JoinError>) -> Result<(), Error> {
         let stopped = |_| Error::Unavailable {
             cause: "the process is stopping".to_owned(),
         };
-        let sent = sent.map_err(stopped)??;
-        if let (Some(Session::Service { parts, .. }), Some(part)) = (&mut self.session, sent) {
-            parts.push(part);
+        if let Some((index, id)) = outcome.map_err(stopped)??
+            && let Some(Session::Service { parts, .. }) = &mut self.session
+            && let Some(part) = parts.get_mut(index)
+        {
+            *part = Some(id);
         }
         Ok(())
     }
@@ -195,6 +224,10 @@ impl Upload {
                 return self.requests.run_once(request, upload.complete()).await.map(drop);
             }
             None => return Ok(()),
+        };
+        let Some(parts) = parts.iter().cloned().collect::<Option<Vec<PartId>>>() else {
+            let cause = "a part of the upload has failed".to_owned();
+            return Err(Error::Unavailable { cause });
         };
         let complete = |_| {
             let (service, path, id) = (Arc::clone(service), self.path.clone(), id.clone());

@@ -138,6 +138,7 @@ async fn uploads_have_parts() {
     let directory = TempDir::new().unwrap();
     for store in [ObjectStore::in_memory(), folder(&directory)] {
         let content = Bytes::from((0..65 * MIB).map(|at| (at / 1_000) as u8).collect::<Vec<u8>>());
+        let store = store.with_parallel_parts(64 * MIB);
         let mut upload = store.upload("large");
         for start in (0..content.len()).step_by(5 * MIB) {
             upload.write(content.slice(start..start + 5 * MIB)).await.unwrap();

@@ -15,7 +15,7 @@ use super::Backup;
 use super::error::BackupError;
 use super::held_partition::led_high_watermark;
 
-/// An object with records of several partitions, which is being uploaded. It uses at most 64 MiB of memory.
+/// An object with records of several partitions, which is being uploaded. It needs 64 MiB of memory.
 pub(super) struct IncrementsObject {
     object: ObjectUpload,
     index: IncrementsIndex,

@@ -1,9 +1,22 @@
 //! The runtime for requests to the object store. Hashing and encrypting a part keeps a thread busy for tens of
 //! milliseconds, which producers and replication must not wait for.
 
+use std::num::NonZero;
+use std::thread::available_parallelism;
+
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::error::BrokerError;
+
+/// Parts that uploads send in parallel may use the process's memory divided by this number.
+const PARALLEL_PARTS_SHARE: u64 = 32;
+const PARALLEL_PARTS_BYTES_MAX: u64 = 2 << 30;
+
+/// The memory for all parts beyond the first of each upload.
+pub(super) fn parallel_part_bytes(memory_bytes: u64) -> usize {
+    let bytes = (memory_bytes / PARALLEL_PARTS_SHARE).min(PARALLEL_PARTS_BYTES_MAX);
+    usize::try_from(bytes).unwrap_or(usize::MAX)
+}
 
 /// Its tasks end when it is dropped.
 pub(super) struct RemoteRuntime {
@@ -13,8 +26,13 @@ pub(super) struct RemoteRuntime {
 
 impl RemoteRuntime {
     pub(super) fn start() -> Result<Self, BrokerError> {
+        Self::for_cores(available_parallelism().map_or(1, NonZero::get))
+    }
+
+    /// A backlog of uploads leaves half of the cores to producers and replication.
+    fn for_cores(cores: usize) -> Result<Self, BrokerError> {
         let runtime = Builder::new_multi_thread()
-            .worker_threads(1)
+            .worker_threads((cores / 2).max(1))
             .thread_name("remote-log")
             .enable_all()
             .build()
@@ -36,5 +54,24 @@ impl Drop for RemoteRuntime {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn threads_and_parallel_parts_grow_with_the_machine() {
+        let workers = |cores| {
+            RemoteRuntime::for_cores(cores)
+                .unwrap()
+                .handle()
+                .metrics()
+                .num_workers()
+        };
+        assert_eq!([1, 2, 16].map(workers), [1, 1, 8]);
+        let mib = |memory_mib: u64| parallel_part_bytes(memory_mib << 20) >> 20;
+        assert_eq!([512, 8_192, 1 << 20].map(mib), [16, 256, 2_048]);
     }
 }

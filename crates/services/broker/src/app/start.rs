@@ -28,7 +28,7 @@ use strom_tasks::Shutdown;
 use strom_types::BrokerEpoch;
 use tokio::sync::{Notify, mpsc};
 
-use super::remote_runtime::RemoteRuntime;
+use super::remote_runtime::{RemoteRuntime, parallel_part_bytes};
 use super::{App, COMPONENT, Environment};
 use crate::error::BrokerError;
 use crate::exposition;
@@ -242,7 +242,8 @@ fn open_object_store(config: &BrokerConfig) -> Result<Option<ObjectStore>, Broke
     }
     let options = settings.list("strom.object.store.options");
     let notes = config.data_dirs.iter().map(|dir| dir.join(FOLDER_MARKER_NOTE));
-    let store = ObjectStore::open(&url, &options)?;
+    let part_bytes = parallel_part_bytes(strom_settings::memory_limit());
+    let store = ObjectStore::open(&url, &options)?.with_parallel_parts(part_bytes);
     store.set_access(Access::Undecided);
     Ok(Some(store.with_folder_marker(notes.collect())))
 }
