@@ -7,11 +7,14 @@ use rustix::net::sockopt::{set_ipv6_v6only, set_socket_keepalive};
 use strom_settings::HostPort;
 use tokio::net::{TcpListener, TcpSocket};
 
-const BACKLOG: u32 = 1024;
+/// Clients wait in this queue while a gateway does not accept. The kernel limits it to `net.core.somaxconn`.
+const BACKLOG: u16 = u16::MAX;
 
 /// Listens on `address`. An empty host and `::` mean all addresses. Must be called within a tokio runtime.
 pub async fn bind(address: &HostPort) -> io::Result<TcpListener> {
     let listener = listen(address).await?;
+    // `TcpListener::bind` chooses a short queue.
+    rustix::net::listen(&listener, BACKLOG.into())?;
     // Accepted connections inherit this option. Without it, connections from machines that have disappeared could stay
     // open forever.
     set_socket_keepalive(&listener, true)?;
@@ -37,7 +40,7 @@ fn bind_all(port: u16) -> io::Result<TcpListener> {
     set_ipv6_v6only(&socket, false)?;
     socket.set_reuseaddr(true)?;
     socket.bind(SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))?;
-    socket.listen(BACKLOG)
+    socket.listen(BACKLOG.into())
 }
 
 #[cfg(test)]
@@ -59,6 +62,16 @@ mod tests {
             let _client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
             let (accepted, _) = listener.accept().await.unwrap();
             assert!(socket_keepalive(&accepted).unwrap(), "{host:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn hundreds_of_clients_can_wait_to_be_accepted() {
+        let host = "127.0.0.1".to_owned();
+        let listener = bind(&HostPort { host, port: 0 }).await.unwrap();
+        let mut clients = Vec::new();
+        while clients.len() < 300 {
+            clients.push(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
         }
     }
 

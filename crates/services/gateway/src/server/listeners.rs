@@ -28,7 +28,7 @@ use super::connection::Connection;
 use super::listener_security::{AdmittedClient, ListenerSecurity};
 use super::rack_outages::close_connections_after_outages;
 use super::stalls::StallDetector;
-use super::unauthenticated::UnauthenticatedConnections;
+use super::unauthenticated::{LoginWatch, UnauthenticatedConnection, UnauthenticatedConnections};
 use crate::gateway_state::GatewayState;
 use crate::nearest_replica::{FollowerReads, Redirects};
 use crate::net::{
@@ -62,6 +62,9 @@ struct Port {
     stop: Shutdown,
     dismisses_clients: bool,
 }
+
+/// `None` on a listener without TLS and logins.
+type LoginSlot = Option<(UnauthenticatedConnection, LoginWatch)>;
 
 /// Accepts connections until shutdown, and then answers the requests in flight.
 pub(crate) struct Listeners {
@@ -205,12 +208,19 @@ impl Listeners {
                     {
                         Ok(admission) => match admission.exceeded.as_ref().filter(|_| port.serves_schemas) {
                             Some(limit) => self.report_refusal(peer, "", limit),
-                            None => drop(connections.spawn(self.clone().serve(
-                                stream,
-                                peer,
-                                port.clone(),
-                                admission,
-                            ))),
+                            None => {
+                                let login = tokio::select! {
+                                    login = self.login_slot(&port, peer.ip()) => login,
+                                    () = port.stop.cancelled() => break,
+                                };
+                                connections.spawn(self.clone().serve(
+                                    stream,
+                                    peer,
+                                    port.clone(),
+                                    admission,
+                                    login,
+                                ));
+                            }
                         },
                         Err(limit) => self.report_refusal(peer, "", &limit),
                     }
@@ -238,18 +248,27 @@ impl Listeners {
         while connections.join_next().await.is_some() {}
     }
 
+    async fn login_slot(&self, port: &Port, host: IpAddr) -> LoginSlot {
+        match port.security.protocol() {
+            SecurityProtocol::Plaintext => None,
+            _ => Some(self.unauthenticated.enter(host).await),
+        }
+    }
+
     /// Every connection keeps this future in memory, so the large steps at its start and end are boxed.
-    async fn serve(self: Arc<Self>, stream: TcpStream, peer: SocketAddr, port: Port, admission: Admission) {
+    async fn serve(
+        self: Arc<Self>,
+        stream: TcpStream,
+        peer: SocketAddr,
+        port: Port,
+        admission: Admission,
+        login: LoginSlot,
+    ) {
         if let Err(error) = stream.set_nodelay(true) {
             debug!(%peer, %error, "cannot set TCP_NODELAY");
         }
-        let (unauthenticated, evicted) = match port.security.protocol() {
-            SecurityProtocol::Plaintext => (None, None),
-            _ => {
-                let (unauthenticated, evicted) = self.unauthenticated.enter(peer.ip());
-                (Some(unauthenticated), Some(evicted))
-            }
-        };
+        let (unauthenticated, watch) = login.unzip();
+        let evicted = watch.map(|watch| Box::pin(watch.evicted()));
         // Each connection has its own token, because they would contend for a shared one.
         let stop = port.stop.child();
         let (mut info, is_refused) = (None, AtomicBool::new(admission.exceeded.is_some()));
@@ -374,7 +393,9 @@ async fn reserve_expiry(is_refused: &AtomicBool) -> CloseReason {
 mod tests {
     use super::*;
 
-    fn size_of_future<F>(_: impl Fn(Arc<Listeners>, TcpStream, SocketAddr, Port, Admission) -> F) -> usize {
+    fn size_of_future<F>(
+        _: impl Fn(Arc<Listeners>, TcpStream, SocketAddr, Port, Admission, LoginSlot) -> F,
+    ) -> usize {
         size_of::<F>()
     }
 
