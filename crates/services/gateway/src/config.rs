@@ -14,6 +14,8 @@ const MIB: usize = 1024 * 1024;
 const MEMORY_SHARE: u64 = 4;
 const MEMORY_MIN: usize = 32 * MIB;
 const MEMORY_MAX: usize = 2048 * MIB;
+/// Besides, fetch sessions may use that memory divided by this number.
+const FETCH_SESSION_SHARE: usize = 4;
 /// Without `max.connections`, each connection needs this much of the process's memory. An idle one uses a tenth of it.
 const MEMORY_PER_CONNECTION: u64 = 64 * 1024;
 const DEFAULT_CONNECTIONS_MIN: usize = 10_000;
@@ -35,7 +37,9 @@ pub struct GatewayConfig {
     pub fetch_bytes_max: u32,
     pub fetch_wait_ms_max: u32,
     /// `max.incremental.fetch.session.cache.slots`.
-    pub fetch_sessions_max: usize,
+    pub fetch_sessions_per_broker: usize,
+    /// The memory for all fetch sessions.
+    pub fetch_session_bytes: usize,
     /// `connections.max.idle.ms`.
     pub idle_max: Duration,
     /// After this time, an incomplete request must arrive at 1 KiB per second, or its connection is closed.
@@ -101,7 +105,8 @@ impl GatewayConfig {
             fetch_bytes_max: u32::try_from(settings.size("fetch.max.bytes").min(FETCH_BYTES_MAX))
                 .unwrap_or(u32::MAX),
             fetch_wait_ms_max: 5 * 60 * 1000,
-            fetch_sessions_max: settings.size("max.incremental.fetch.session.cache.slots"),
+            fetch_sessions_per_broker: settings.size("max.incremental.fetch.session.cache.slots"),
+            fetch_session_bytes: share_of(strom_settings::memory_limit()) / FETCH_SESSION_SHARE,
             idle_max: settings
                 .millis("connections.max.idle.ms")
                 .unwrap_or(Duration::MAX / 4),

@@ -102,7 +102,10 @@ pub(crate) struct GatewayParts {
 
 impl GatewayState {
     pub(crate) fn new(parts: GatewayParts) -> Self {
-        let sessions = Arc::new(FetchSessions::new(parts.config.fetch_sessions_max));
+        let sessions = Arc::new(FetchSessions::new(
+            parts.config.fetch_sessions_per_broker,
+            parts.config.fetch_session_bytes,
+        ));
         parts.metrics.watch_sessions(sessions.clone());
         let traced_after = parts.config.settings.millis("strom.otlp.slow.request.ms");
         let slow_requests = SlowRequests::new(

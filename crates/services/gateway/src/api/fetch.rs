@@ -90,7 +90,8 @@ async fn handle(call: &Call, request: FetchRequest) -> Result<Reply, RequestFail
     let mut params = params(call, &request);
     let read_committed = params.read_committed;
     let now = call.gateway.clock().mono();
-    let fetch = match call.gateway.sessions().begin(now, call.version, request) {
+    let brokers = || call.gateway.metadata().peek().brokers().count();
+    let fetch = match call.gateway.sessions().begin(now, call.version, request, brokers) {
         Ok(fetch) => fetch,
         Err(code) => {
             let mut refused = FetchResponse {
