@@ -4,7 +4,12 @@
 //! end offsets and the timestamp of the next record that each group reads. So there is no state between scrapes that
 //! could be lost when a coordinator or leader changes. While a leader cannot return a partition's end offset, its lag
 //! is left out, since an old value would look like progress.
+//!
+//! Each partition's end is requested once for all groups. A timestamp may cost a disk read, so it is requested afterwards,
+//! and only for offsets that lag.
 
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +28,11 @@ use tokio::time::timeout;
 
 /// Maximum time that a scrape waits for the coordinators.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// Maximum number of timestamps that a scrape requests.
+const TIMESTAMPS_MAX: usize = 20_000;
+
+/// Topic, partition, and the offset whose timestamp is needed.
+type Query = (Arc<str>, i32, Option<Offset>);
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -65,22 +75,72 @@ impl ConsumerLag {
     pub(crate) async fn collect(self) -> Box<dyn Collector> {
         let groups = read_groups(&self.coordinators, Coordinator::progress).await;
         let mut groups: Vec<Group> = groups.into_iter().map(Group::from).collect();
-        let positions = groups.iter_mut().flat_map(|group| &mut group.positions);
-        let mut positions: Vec<&mut Position> = positions.collect();
-        let requests = positions.iter().map(|position| EndRequest {
-            topic: &position.topic,
-            partition: position.partition,
-            read_from: (position.offset >= 0).then_some(position.offset),
-        });
-        let answers = self.ends.fetch(&Vec::from_iter(requests)).await;
-        let now = self.clock.wall().0;
-        for (index, answer) in answers {
-            if let Some(position) = positions.get_mut(index) {
-                position.lag = lag(position.offset, &answer, now);
-            }
-        }
+        let queries = end_queries(&groups);
+        self.update(&mut groups, queries, Position::end_query).await;
+        let queries = timestamp_queries(&groups, TIMESTAMPS_MAX);
+        self.update(&mut groups, queries, Position::timestamp_query).await;
         Box::new(GroupLags(groups))
     }
+
+    /// Sets the lag of all positions whose query is answered.
+    async fn update(&self, groups: &mut [Group], queries: Vec<Query>, query_of: fn(&Position) -> Query) {
+        let requests = Vec::from_iter(queries.iter().map(|(topic, partition, read_from)| EndRequest {
+            topic,
+            partition: *partition,
+            read_from: *read_from,
+        }));
+        let answers = self.ends.fetch(&requests).await.into_iter();
+        let answers: HashMap<_, _> = answers
+            .filter_map(|(index, answer)| Some((queries.get(index)?, answer)))
+            .collect();
+        let now = self.clock.wall().0;
+        for position in groups.iter_mut().flat_map(|group| &mut group.positions) {
+            if let Some(answer) = answers.get(&query_of(position)) {
+                position.lag = lag(position.offset, answer, now);
+            }
+        }
+    }
+}
+
+impl Position {
+    fn end_query(&self) -> Query {
+        (self.topic.clone(), self.partition, None)
+    }
+
+    fn timestamp_query(&self) -> Query {
+        (self.topic.clone(), self.partition, Some(self.offset))
+    }
+
+    fn records_behind(&self) -> i64 {
+        self.lag.map_or(0, |lag| lag.records)
+    }
+}
+
+fn end_queries(groups: &[Group]) -> Vec<Query> {
+    let positions = groups.iter().flat_map(|group| &group.positions);
+    distinct(positions.map(Position::end_query)).collect()
+}
+
+/// The largest lag of each group and topic comes first, then the second largest, and so on. So the limit, and the time
+/// limit of the leaders, affect a group's whole topic last.
+fn timestamp_queries(groups: &[Group], max: usize) -> Vec<Query> {
+    let mut ranked = Vec::new();
+    for topic in groups
+        .iter()
+        .flat_map(|group| group.positions.chunk_by(|a, b| a.topic == b.topic))
+    {
+        let mut lagging = Vec::from_iter(topic.iter().filter(|position| position.records_behind() > 0));
+        lagging.sort_by_key(|position| Reverse(position.records_behind()));
+        ranked.extend(lagging.into_iter().enumerate());
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let queries = ranked.into_iter().map(|(_, position)| position.timestamp_query());
+    distinct(queries).take(max).collect()
+}
+
+fn distinct(queries: impl Iterator<Item = Query>) -> impl Iterator<Item = Query> {
+    let mut seen = HashSet::new();
+    queries.filter(move |query| seen.insert(query.clone()))
 }
 
 /// The groups of all coordinators on this broker that are loaded and hold a lease.
@@ -226,6 +286,34 @@ mod tests {
         };
         assert_eq!(summary(3, refused), None);
         assert_eq!(summary(-1, end(5, -1)), None, "the group has no position");
+    }
+
+    /// A group in a topic whose partitions all end at offset 10.
+    fn group(offsets: &[Offset]) -> Group {
+        let positions = (0..).zip(offsets).map(|(partition, offset)| Position {
+            topic: Arc::from("t"),
+            partition,
+            offset: *offset,
+            lag: lag(*offset, &end(10, -1), 0),
+        });
+        Group {
+            id: Arc::from("g"),
+            members: 1,
+            positions: positions.collect(),
+        }
+    }
+
+    #[test]
+    fn groups_share_their_requests_and_only_lagging_offsets_need_timestamps() {
+        let mut groups = Vec::from_iter((0..100).map(|_| group(&[10, 8, 2])));
+        groups.push(group(&[9, -1, 10]));
+        assert_eq!(end_queries(&groups).len(), 3);
+        let requested = |max| {
+            let queries = timestamp_queries(&groups, max).into_iter();
+            Vec::from_iter(queries.map(|(_, partition, offset)| (partition, offset.unwrap())))
+        };
+        assert_eq!(requested(usize::MAX), [(2, 2), (0, 9), (1, 8)]);
+        assert_eq!(requested(2), [(2, 2), (0, 9)], "each group keeps its largest lag");
     }
 
     #[test]
