@@ -295,6 +295,7 @@ fn log_dir_config(config: &BrokerConfig) -> LogDirConfig {
         queue_bytes_max: config.write_queue_bytes_max * 2,
         tail_cache_bytes_max: config.tail_cache_bytes_max,
         page_cache_bytes_max: config.page_cache_bytes_max,
+        recent_producers_bytes_max: config.recent_producers_bytes_max,
         lends_ranges: config.has_local_gateway,
         awaits_trash_pins: true,
         open_files_idle_max: defaults.open_files_idle_max / dirs,
