@@ -40,11 +40,11 @@ pub(super) async fn run(
                     wake,
                     blocking_work: blocking_work.clone(),
                 };
-                fetchers.spawn(fetcher.run(stop.clone()));
+                fetchers.spawn(fetcher.run());
             }
             tokio::select! {
                 () = streams_changed.notified() => {}
-                // A fetcher ends only at the shutdown, or with a panic.
+                // A fetcher ends only with a panic.
                 Some(ended) = fetchers.join_next() => return join(async { ended }).await,
             }
         }
@@ -53,4 +53,5 @@ pub(super) async fn run(
         () = stop.cancelled() => {}
         () = follow => {}
     }
+    fetchers.shutdown().await;
 }

@@ -10,7 +10,7 @@ use strom_proto::splice::{self, Payload, SplicedMessage, SplicedSender, SplicedS
 use strom_proto::v1::{
     FollowerHead, FollowerHello, FollowerPosition, FollowerPositions, LeaderHead, follower_head::Message,
 };
-use strom_tasks::{LazySleep, Shutdown, join};
+use strom_tasks::{LazySleep, join};
 use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 use thiserror::Error;
 use tokio::sync::{Notify, RwLock};
@@ -64,14 +64,7 @@ pub(super) struct Fetcher {
 }
 
 impl Fetcher {
-    pub(super) async fn run(self, stop: Shutdown) {
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = self.follow() => {}
-        }
-    }
-
-    async fn follow(&self) {
+    pub(super) async fn run(self) {
         let parts = &self.parts;
         let mut pause = RECONNECT_PAUSE_MIN;
         let mut last_reason = String::new();
@@ -189,6 +182,7 @@ impl Fetcher {
             stops: Vec::new(),
             lags: HashMap::new(),
             lag_due: Instant::now(),
+            reported_lag: 0,
             updates_due: None,
         })
     }
@@ -228,6 +222,7 @@ struct Session<'a> {
     /// For lagging partitions, the number of records up to the leader's high watermark.
     lags: HashMap<TopicIdPartition, i64>,
     lag_due: Instant,
+    reported_lag: i64,
     /// Deadline for acknowledging the bytes received since the last message to the leader.
     updates_due: Option<Instant>,
 }
@@ -277,7 +272,8 @@ impl Session<'_> {
                 self.lags.remove(&outcome.key);
             }
         }
-        if self.lag_due <= Instant::now() {
+        // A stream that has caught up may get no further message.
+        if self.lag_due <= Instant::now() || (self.reported_lag > 0 && self.lags.is_empty()) {
             let lag = self.lags.values().copied().max().unwrap_or(0);
             self.report_lag(lag);
             self.lag_due = Instant::now() + LAG_EVERY;
@@ -285,7 +281,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn report_lag(&self, records: i64) {
+    fn report_lag(&mut self, records: i64) {
+        self.reported_lag = records;
         let context = &self.parts.context;
         let of_leader = context.fetch_outbox().record_lag(self.id, records);
         context.metrics().replica_lag(self.id.leader, of_leader);
