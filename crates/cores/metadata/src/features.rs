@@ -136,6 +136,9 @@ pub const TRANSACTION_PROBLEMS_LEVEL: i32 = 10;
 /// The metadata log stores the losses that brokers report. Older processes cannot read their record.
 pub const REPORTED_EVENTS_LEVEL: i32 = 10;
 
+/// A follower may have several replication streams to one leader. Older leaders would keep only the newest.
+pub const REPLICA_FETCHERS_LEVEL: i32 = 10;
+
 /// The levels that this version supports.
 pub const SUPPORTED: FeatureRange = FeatureRange {
     min: FIRST_LEVEL,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use strom_grpc_client::ConnectionBudget;
 use strom_locks::Mutex;
-use strom_metadata::{Image, LINKS_LEVEL};
+use strom_metadata::{Image, REPLICA_FETCHERS_LEVEL};
 use strom_replication::FetchPosition;
 use strom_types::{BrokerId, ErrorCode, Offset, TopicIdPartition};
 use tokio::sync::Notify;
@@ -57,7 +57,7 @@ impl FetchOutbox {
     pub(crate) fn follow_metadata(&self, image: &Image, configured: Option<i64>) {
         let by_default = || self.budget.per_broker(image.brokers().count().saturating_sub(1));
         let configured = configured.and_then(|count| usize::try_from(count).ok());
-        self.set_streams_max(match image.feature_level() >= LINKS_LEVEL {
+        self.set_streams_max(match image.feature_level() >= REPLICA_FETCHERS_LEVEL {
             true => configured.unwrap_or_else(by_default),
             false => 1,
         });

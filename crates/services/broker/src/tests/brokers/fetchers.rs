@@ -1,6 +1,6 @@
 //! Several replication streams between two brokers: `num.replica.fetchers`.
 
-use strom_metadata::LINKS_LEVEL;
+use strom_metadata::REPLICA_FETCHERS_LEVEL;
 use strom_proto::v1::{FollowerHello, follower_head::Message};
 use strom_replication::Acks;
 use strom_types::BrokerId;
@@ -46,12 +46,15 @@ async fn streams_and_connections_follow_the_setting_and_the_feature_level() {
     });
     let set = |fetchers: &str| cluster.configure(None, "num.replica.fetchers", fetchers);
     change_under_load(&cluster, 1, || set("3")).await;
-    change_under_load(&cluster, 3, || cluster.finalize_features(LINKS_LEVEL)).await;
+    change_under_load(&cluster, 3, || cluster.finalize_features(REPLICA_FETCHERS_LEVEL)).await;
     assert!(cluster.accepted_connections() >= 2 * 3);
     change_under_load(&cluster, 6, || set("1000")).await;
     assert!(cluster.accepted_connections() >= 2 * 6);
     change_under_load(&cluster, 2, || set("2")).await;
-    change_under_load(&cluster, 1, || cluster.finalize_features(LINKS_LEVEL - 1)).await;
+    change_under_load(&cluster, 1, || {
+        cluster.finalize_features(REPLICA_FETCHERS_LEVEL - 1)
+    })
+    .await;
     cluster.converge().await;
 }
 

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use strom_datadriven::Random;
-use strom_metadata::LINKS_LEVEL;
+use strom_metadata::REPLICA_FETCHERS_LEVEL;
 use strom_replication::{Acks, RoleKind};
 use tokio::time::{Instant, sleep};
 
@@ -109,7 +109,7 @@ async fn run(seed: u64) -> usize {
         ..Settings::default()
     });
     if seed % 2 == 1 {
-        cluster.finalize_features(LINKS_LEVEL);
+        cluster.finalize_features(REPLICA_FETCHERS_LEVEL);
     }
     let writers = (0..PARTITIONS).map(|_| (Writer::new(), HashMap::new()));
     let mut world = World {
