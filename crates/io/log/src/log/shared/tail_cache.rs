@@ -9,6 +9,12 @@ use strom_types::Offset;
 
 use crate::log::Log;
 
+/// Beyond this size, the cache keeps only records that replicas and current consumers may not have read yet. Older ones
+/// are cheap to send from the page cache.
+const SMALL_BYTES: usize = 32 << 20;
+/// Time for a few syncs of a slow disk, and for the fetches that follow them.
+const UNREAD_AGE_MAX: Duration = Duration::from_millis(50);
+
 /// The written batches that are still in the tails of the logs, oldest first.
 pub(crate) struct TailCache {
     rounds: Mutex<Rounds>,
@@ -51,6 +57,11 @@ impl TailCache {
         self.trim();
     }
 
+    /// Whether a cache of `bytes` keeps an entry of this age.
+    fn keeps(&self, bytes: usize, age: Duration) -> bool {
+        bytes <= self.bytes_max && age < self.age_max && (bytes <= SMALL_BYTES || age < UNREAD_AGE_MAX)
+    }
+
     /// Evicts what is over the limit or too old.
     pub(crate) fn trim(&self) {
         let now = Instant::now();
@@ -58,7 +69,7 @@ impl TailCache {
         {
             let mut rounds = self.rounds.lock();
             while let Some(oldest) = rounds.entries.front() {
-                if rounds.bytes <= self.bytes_max && now.duration_since(oldest.at) < self.age_max {
+                if self.keeps(rounds.bytes, now.duration_since(oldest.at)) {
                     break;
                 }
                 rounds.bytes -= oldest.bytes;
@@ -70,5 +81,18 @@ impl TailCache {
                 log.evict_tail(entry.end);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_high_write_rate_fills_a_large_cache() {
+        let cache = TailCache::new(1 << 30, Duration::from_secs(2));
+        let keeps = |(mib, ms): (usize, u64)| cache.keeps(mib << 20, Duration::from_millis(ms));
+        assert_eq!([(32, 1_999), (1_024, 49)].map(keeps), [true; 2]);
+        assert_eq!([(1, 2_000), (33, 50), (1_025, 0)].map(keeps), [false; 3]);
     }
 }
