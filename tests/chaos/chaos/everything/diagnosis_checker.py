@@ -66,7 +66,7 @@ class Standing:
             return False
         # Recent changes may concern other topics, and the name of a group may look like that of a partition.
         evidence = [line for line in finding["evidence"] if not re.search(RECENT_CHANGE, line)]
-        text = " ".join([finding["cause"], *evidence]).replace(subject_of(finding), "")
+        text = re.sub(re.escape(subject_of(finding)), "", " ".join([finding["cause"], *evidence]), flags=re.IGNORECASE)
         found = set(re.findall(self.pattern, text))
         return not self.pattern or bool(found) and found <= self.allowed
 

@@ -53,6 +53,10 @@ def of_group(name: str, kind: str, evidence: str = "") -> Iterable[Anomaly]:
     return left(finding(f"Records wait for group {name}", kind, evidence, type="group", name=name))
 
 
+def skipped(partitions: str) -> Iterable[Anomaly]:
+    return left(finding("Group g-1 has skipped records", "expired-records", f"In {partitions}.", type="group", name="g-1"))
+
+
 def stuck(group: str) -> Iterable[Anomaly]:
     return left(finding(f"Group {group} is stuck in partition 0 of events", "stuck-partition", type="record"))
 
@@ -87,6 +91,7 @@ CASES = [
     ("leftover", of_group("writer-0", "rebalancing"), of_group("writer-0", "stopped-group")),
     ("leftover", of_group("g-1", "expired-records", "In short-0, events-1."), of_group("g-1", "expired-records", "In short-0.")),
     ("leftover", of_group("g", "expired-records"), of_group("g", "expired-records", "In short-0, short-1.")),
+    ("leftover", skipped("events-0"), skipped("short-0")),
     ("leftover", stuck("orders"), stuck("writer-0")),
     ("leftover", unsafe("single, events"), unsafe("single, dlq.jobs")),
     ("leftover", unsafe("single, events and 2 more"), unsafe("dlq.jobs, single and 2 more")),
