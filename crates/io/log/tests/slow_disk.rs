@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use bytes::Bytes;
 use strom_log::*;
+use strom_types::Offset;
 
 use crate::support::gated::GatedStorage;
 use crate::support::*;
@@ -89,10 +91,9 @@ fn the_logs_of_a_large_round_are_written_at_once() {
     wait_until_durable(&logs);
 }
 
-#[test]
-fn acknowledgements_do_not_wait_while_the_write_ahead_log_is_emptied() {
-    let disk = GatedStorage::default();
-    let (_dir, logs) = running(Arc::new(disk.clone()), with_large_wal(), 2);
+/// Two logs, while the sync that empties the write-ahead log of the first one hangs until the sender is dropped.
+fn with_hanging_upkeep(disk: &GatedStorage) -> (LogDir, Vec<Arc<Log>>, Sender<()>) {
+    let (dir, logs) = running(Arc::new(disk.clone()), with_large_wal(), 2);
     wait_until("an entry makes an append durable", || {
         let syncs = disk.syncs();
         append(&logs[0], 1, 10).unwrap();
@@ -103,16 +104,62 @@ fn acknowledgements_do_not_wait_while_the_write_ahead_log_is_emptied() {
     disk.before_sync(1, act);
     append(&logs[0], 1, 10).unwrap();
     started.recv().unwrap();
-    append(&logs[1], 1, LARGE).unwrap();
-    wait_until_durable(&logs[1..]);
+    (dir, logs, release)
+}
+
+/// The base offset, last offset and bytes of the batches of each log.
+type Contents = Vec<Vec<(Offset, Offset, Bytes)>>;
+
+fn durable_contents(logs: &[Arc<Log>]) -> Contents {
+    Vec::from_iter(logs.iter().map(|log| read_all(log, log.durable_offset(), LARGE)))
+}
+
+/// Checks that the logs begin with `durable` after a power failure. Returns their ends.
+fn lose_power(disk: &GatedStorage, seed: u64, durable: &Contents) -> Vec<Offset> {
+    let (dir, _) = on(&disk.disk.after_power_loss(seed), with_large_wal());
+    Vec::from_iter((0..).zip(durable).map(|(n, durable)| {
+        let log = dir.log(id(n), "t", LogConfig::default()).unwrap();
+        assert!(log.quarantined().is_none(), "{:?}", log.quarantined());
+        let is_intact = read_all(&log, Offset::MAX, LARGE).starts_with(durable);
+        assert!(is_intact, "log {n} with seed {seed}");
+        log.log_end_offset()
+    }))
+}
+
+#[test]
+fn acknowledgements_do_not_wait_while_the_write_ahead_log_is_emptied() {
+    let disk = GatedStorage::default();
+    let (_dir, logs, release) = with_hanging_upkeep(&disk);
+    for log in &logs {
+        append(log, 1, LARGE).unwrap();
+    }
+    wait_until_durable(&logs);
+    for seed in 0..8 {
+        lose_power(&disk, seed, &durable_contents(&logs));
+    }
     drop(release);
+}
+
+#[test]
+fn a_log_is_truncated_and_written_again_while_the_write_ahead_log_is_emptied() {
+    let disk = GatedStorage::default();
+    let (dir, logs, release) = with_hanging_upkeep(&disk);
+    logs[0].truncate_to(1).unwrap();
+    append(&logs[0], 2, 30).unwrap();
+    wait_until_durable(&logs);
+    let durable = durable_contents(&logs);
+    let check = || (0..8).for_each(|seed| assert_eq!(lose_power(&disk, seed, &durable), [3, 0]));
+    check();
+    drop(release);
+    // This waits for the end of the release.
+    drop(dir);
+    check();
 }
 
 #[test]
 fn concurrent_writes_and_syncs_lose_nothing_durable_in_a_power_failure() {
     let disk = GatedStorage::default();
-    let (_dir, logs) = running(Arc::new(disk.clone()), with_large_wal(), 24);
-    let mut cut = 0;
+    let (dir, logs) = running(Arc::new(disk.clone()), with_large_wal(), 24);
     for seed in 0..12 {
         for (n, log) in (0..).zip(&logs) {
             let size = if (n + seed) % 12 == 0 { LARGE } else { 9_000 };
@@ -120,24 +167,16 @@ fn concurrent_writes_and_syncs_lose_nothing_durable_in_a_power_failure() {
         }
         // Another one of the logs is durable each time, and the others are at any stage.
         wait_until_durable(&logs[usize::try_from(seed).unwrap()..][..1]);
-        disk.close();
-        append(&logs[0], 1, LARGE).unwrap();
-        for log in &logs {
-            append(log, 1, 9_000).unwrap();
-        }
-        let durable: Vec<_> = logs.iter().map(|log| log.durable_offset()).collect();
-        let (dir, _) = on(&disk.disk.after_power_loss(seed), with_large_wal());
-        disk.open_gate();
-        for (log, durable) in logs.iter().zip(durable) {
-            let found = dir.log(log.id(), "t", LogConfig::default()).unwrap();
-            assert!(found.quarantined().is_none(), "{:?}", found.quarantined());
-            let end = found.log_end_offset();
-            assert!(end >= durable, "{end} of {durable} records with seed {seed}");
-            assert_eq!(read_all(&found, end, LARGE).len(), usize::try_from(end).unwrap());
-            cut += log.log_end_offset() - end;
-        }
+        lose_power(&disk, seed, &durable_contents(&logs));
     }
-    assert!(cut > 0, "no power failure has cut anything");
+    wait_until_durable(&logs);
+    wait_until("the segments have everything", || dir.queued_bytes() == 0);
+    disk.close();
+    append(&logs[0], 1, LARGE).unwrap();
+    wait_until("it is in its file", || logs[0].written_offset() == 13);
+    let ends = Vec::from_iter((0..8).map(|seed| lose_power(&disk, seed, &durable_contents(&logs))[0]));
+    disk.open_gate();
+    assert!(ends.contains(&12), "no power failure has cut a file");
 }
 
 #[test]

@@ -15,7 +15,7 @@ use super::shared::DirShared;
 use super::truncation::Truncation;
 use super::{Log, LogState, Phase};
 use crate::batch_reader::BatchReader;
-use crate::error::LogError;
+use crate::error::{LogError, is_out_of_handles};
 use crate::format::log_checkpoint::CheckpointEntry;
 use crate::index::{
     ActiveIndex, INDEX_BYTES_MAX, IndexLookup, OffsetEntry, ReleasedEntries, TimeEntry, find_in_file,
@@ -225,10 +225,21 @@ impl LogFiles {
         bytes.ok().flatten().unwrap_or_default()
     }
 
-    /// An active segment's index with all entries in memory. `None` if its files are damaged or cannot be read.
-    pub(super) fn reload_index(&self, base: Offset, index: &ActiveIndex) -> Option<ActiveIndex> {
-        let read = |kind| self.read_index(kind, base);
-        index.reloaded(&read(SegmentFile::OffsetIndex), &read(SegmentFile::TimeIndex))
+    /// An active segment's index with all entries in memory. `None` if its files are damaged or cannot be read. Fails only
+    /// for lack of a file handle.
+    pub(super) fn reload_index(
+        &self,
+        base: Offset,
+        index: &ActiveIndex,
+    ) -> Result<Option<ActiveIndex>, LogError> {
+        let read = |kind: SegmentFile| {
+            let path = kind.path(&self.path, base);
+            match read_file(&*self.dir.storage, &path, INDEX_BYTES_MAX) {
+                Err(error) if is_out_of_handles(&error) => Err(LogError::io("read", &path, error)),
+                bytes => Ok(bytes.ok().flatten().unwrap_or_default()),
+            }
+        };
+        Ok(index.reloaded(&read(SegmentFile::OffsetIndex)?, &read(SegmentFile::TimeIndex)?))
     }
 
     /// Loads the segment's index up to `end`. The caller adds the batches after the last entry again. If the newest

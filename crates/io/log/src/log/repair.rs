@@ -318,7 +318,7 @@ impl LogRepair<'_> {
         // Readers must get the bytes that this scan checks.
         cached.drop_from_page_cache(0..end.position);
         let index = match index {
-            Some(index) => files.reload_index(base, &index).unwrap_or(*index),
+            Some(index) => files.reload_index(base, &index)?.unwrap_or(*index),
             None => ActiveIndex::load(base, &files.read_index(SegmentFile::OffsetIndex, base), &[], end),
         };
         let file = files

@@ -262,7 +262,7 @@ impl Truncation<'_> {
         }
         let mut index = match state.segment_index(base) {
             Some(index) if index.can_truncate(end.offset) => index.clone(),
-            Some(index) => self.files.reload_index(base, index).unwrap_or_else(|| {
+            Some(index) => self.files.reload_index(base, index)?.unwrap_or_else(|| {
                 tracing::warn!(partition = %self.files.id, segment = base, "rebuilding a damaged index");
                 ActiveIndex::new(base)
             }),

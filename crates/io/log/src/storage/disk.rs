@@ -14,17 +14,15 @@ use super::disk_file::DiskFile;
 use super::durable::{DirectFile, DurableFile, SyncAfterWrite};
 use super::socket_sender::SocketSender;
 use super::stall_detector::StallDetector;
-use super::sync_outcome::SyncOutcome;
 use super::uncached::{DirectReader, DropAfterRead, UncachedFile};
-use super::whole_sync::{WholeSync, for_each_file};
+use super::whole_sync::{SyncHandles, WholeSync, for_each_file};
 use super::{DirEntry, Storage, StorageFile, StorageLock};
 
 /// A directory tree on a local file system.
 #[derive(Debug)]
 pub struct DiskStorage {
-    /// Opened before any write, so that `syncfs` reports every later write-back error once.
     root: File,
-    root_outcome: SyncOutcome,
+    sync_handles: SyncHandles,
     path: PathBuf,
     whole_sync: WholeSync,
     changes: Arc<DirtyFiles>,
@@ -54,7 +52,7 @@ impl DiskStorage {
         }
         Ok(DiskStorage {
             root: File::open(path)?,
-            root_outcome: SyncOutcome::default(),
+            sync_handles: SyncHandles::open(path)?,
             path: path.to_owned(),
             whole_sync,
             changes: Arc::new(changes),
@@ -83,8 +81,8 @@ impl DiskStorage {
                 }
             });
         }
-        let sync = || self.stalls.during_sync(|| Ok(rustix::fs::syncfs(&self.root)?));
-        self.root_outcome.of(sync)
+        let sync = |root: &File| self.stalls.during_sync(|| Ok(rustix::fs::syncfs(root)?));
+        self.sync_handles.with_one(sync)
     }
 
     fn record_name(&self, path: &Path) {

@@ -12,6 +12,10 @@ pub(super) struct SyncOutcome {
 }
 
 impl SyncOutcome {
+    pub(super) fn is_pending(&self) -> bool {
+        self.has_failed.try_lock().is_none()
+    }
+
     pub(super) fn of(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let mut has_failed = self.has_failed.lock();
         if *has_failed {

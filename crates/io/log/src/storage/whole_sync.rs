@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+use super::sync_outcome::SyncOutcome;
+
 /// File systems on which a successful `syncfs` means that everything is on the disk, by their `f_type` from statfs(2):
 /// tmpfs, ext2 to ext4, XFS, Btrfs and F2FS. On others it does nothing (FUSE, 9p), hides write errors (overlay), or
 /// succeeds although the disks are gone (ZFS).
@@ -35,6 +37,25 @@ impl WholeSync {
         } else {
             WholeSync::HidesErrors
         }
+    }
+}
+
+/// Handles for `syncfs`, so that a flush does not wait for that of a checkpoint or of the write-ahead log's upkeep. They
+/// are opened before any write, and each of them reports every later write-back error once.
+#[derive(Debug)]
+pub(super) struct SyncHandles([(File, SyncOutcome); 3]);
+
+impl SyncHandles {
+    pub(super) fn open(dir: &Path) -> io::Result<Self> {
+        let open = || File::open(dir).map(|file| (file, SyncOutcome::default()));
+        Ok(SyncHandles([open()?, open()?, open()?]))
+    }
+
+    pub(super) fn with_one(&self, sync: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+        let [first, ..] = &self.0;
+        let idle = self.0.iter().find(|(_, outcome)| !outcome.is_pending());
+        let (file, outcome) = idle.unwrap_or(first);
+        outcome.of(|| sync(file))
     }
 }
 
@@ -108,6 +129,15 @@ mod tests {
             let found = WholeSync::of(Some(file_system), kernel);
             assert_eq!(found, expected, "{file_system:#x} {kernel}");
         }
+    }
+
+    #[test]
+    fn three_syncs_of_the_file_system_do_not_wait_for_each_other() {
+        let root = tempfile::tempdir().unwrap();
+        let handles = SyncHandles::open(root.path()).unwrap();
+        let innermost = |_: &File| Ok(());
+        let inner = |_: &File| handles.with_one(innermost);
+        handles.with_one(|_| handles.with_one(inner)).unwrap();
     }
 
     #[test]
