@@ -57,18 +57,22 @@ impl ReadPermits {
 #[derive(Clone)]
 pub(crate) struct DiskReads {
     permits: ReadPermits,
+    /// For reads that may wait for the object store, so that local ones never do.
+    remote: Arc<Semaphore>,
 }
 
 impl DiskReads {
     pub(crate) fn new(cores: usize) -> Self {
         DiskReads {
             permits: ReadPermits::new(cores.max(RECENT_READS_MIN), COLD_READS_MAX),
+            remote: Arc::new(Semaphore::new(COLD_READS_MAX)),
         }
     }
 
     pub(crate) fn of_stream(&self) -> StreamDiskReads {
         StreamDiskReads {
             broker: self.permits.clone(),
+            remote: self.remote.clone(),
             own: ReadPermits::new(STREAM_RECENT_READS_MAX, STREAM_COLD_READS_MAX),
         }
     }
@@ -78,6 +82,7 @@ impl DiskReads {
 #[derive(Clone)]
 pub(crate) struct StreamDiskReads {
     broker: ReadPermits,
+    remote: Arc<Semaphore>,
     own: ReadPermits,
 }
 
@@ -94,7 +99,10 @@ impl StreamDiskReads {
     ) -> (T, ReplyReservation, Option<OwnedSemaphorePermit>) {
         let own = self.own.acquire(class).await;
         // Before the memory, which queued cold reads would otherwise use up.
-        let _broker = self.broker.acquire(class).await;
+        let _broker = match remote.may_wait() {
+            true => self.remote.clone().acquire_owned().await.ok(),
+            false => self.broker.acquire(class).await,
+        };
         let reservation = reservation.await;
         let bytes = reservation.bytes;
         let remote = remote.read(bytes).await;

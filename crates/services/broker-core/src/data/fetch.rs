@@ -186,10 +186,11 @@ impl FetchStream {
         let (reads, sender) = (self.disk_reads.clone(), self.disk_sender.clone());
         let remote_reads = self.remote_reads.clone();
         let memory = self.context.memory.clone();
+        let bytes_max = memory.fetch_reply_bytes(self.sender.budget_bytes());
         let clock = self.context.broker.clock().clone();
         tokio::spawn(async move {
             let remote = remote_reads.prefetch(query.remote_reads()).await;
-            let reservation = memory.reserve_reply(query.max_bytes);
+            let reservation = memory.reserve_reply(query.max_bytes.min(bytes_max));
             let (stream, read_query) = (sender.clone(), query.clone());
             let read = move |bytes_max, remote| match stream.is_closed() {
                 true => Answer::TooLittle,

@@ -59,6 +59,19 @@ impl MemoryBudget {
         self.stream_bytes().saturating_mul(FETCH_SHARES) / streams.unwrap_or(0).max(FETCH_SHARES)
     }
 
+    /// The largest reply from disk on a fetch stream with this queue. More streams get smaller replies.
+    pub(super) fn fetch_reply_bytes(&self, queue_bytes: u32) -> usize {
+        let bytes =
+            self.reply_bytes() as u64 * u64::from(queue_bytes) / u64::from(self.stream_bytes().max(1));
+        usize::try_from(bytes)
+            .unwrap_or(usize::MAX)
+            .max(SMALL_REPLY_BYTES)
+    }
+
+    fn reply_bytes(&self) -> usize {
+        (self.replies_bytes / STREAM_SHARE / REPLY_SHARE).max(REPLY_BYTES_MIN)
+    }
+
     /// Reserves memory for a reply whose records are already in memory. `None` = the budget is used up.
     pub(crate) fn try_reserve_reply(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let permits = self.permits(bytes);
@@ -68,8 +81,7 @@ impl MemoryBudget {
     /// Waits until memory can be reserved for a reply that is to be read from disk. `bytes` is the maximum.
     /// [`ReplyReservation::bytes`] can be less.
     pub(crate) async fn reserve_reply(&self, bytes: usize) -> ReplyReservation {
-        let share = self.replies_bytes / STREAM_SHARE / REPLY_SHARE;
-        let bytes = bytes.min(share.max(REPLY_BYTES_MIN));
+        let bytes = bytes.min(self.reply_bytes());
         let permits = self.permits(bytes);
         ReplyReservation {
             bytes,
@@ -155,6 +167,8 @@ mod tests {
             memory.fetch_stream_bytes(&headers) >> 20
         };
         assert_eq!(["5", "20", "0", "many"].map(mib_each), [4, 1, 4, 4]);
+        let reply_kib = |streams| memory.fetch_reply_bytes(mib_each(streams) << 20) >> 10;
+        assert_eq!(["5", "20", "1000"].map(reply_kib), [1_024, 256, 64]);
         assert_eq!(
             memory.fetch_stream_bytes(&HeaderMap::new()),
             memory.stream_bytes()

@@ -206,6 +206,11 @@ impl StreamRemoteReads {
 }
 
 impl CachedFetch {
+    /// Whether [`read`](Self::read) may wait for the object store.
+    pub(crate) fn may_wait(&self) -> bool {
+        !self.cached.is_empty()
+    }
+
     /// Reads at most `bytes_max` bytes, or one batch. Reserve memory for them first.
     pub(crate) async fn read(self, bytes_max: usize) -> RemoteOutcomes {
         let mut outcomes = self.outcomes;
