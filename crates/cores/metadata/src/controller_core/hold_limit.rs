@@ -28,22 +28,26 @@ pub(super) struct HoldLimit {
     slow: u32,
     /// When the current hold began, and its limit.
     current: Option<(Mono, Duration)>,
-    /// How long its preparation took, which has the same limit.
+    /// How long the brokers took to be ready for it, which has the same limit.
     preparation: Duration,
 }
 
 impl HoldLimit {
     /// Call this for the preparation, if there is one, and again for the hold.
     pub(super) fn begin(&mut self, image: &Image, now: Mono) -> Duration {
-        self.preparation = self.current.map_or(Duration::ZERO, |(began, _)| now.since(began));
         let limit = restore_point_hold_max(image, HOLD_MAX * (1 << self.doublings));
         self.current = Some((now, limit));
         limit
     }
 
+    /// Called when a broker is ready. The hold may begin much later, after a change of the metadata.
+    pub(super) fn record_ready(&mut self, now: Mono) {
+        self.preparation = self.current.map_or(Duration::ZERO, |(began, _)| now.since(began));
+    }
+
     /// The current hold does not count.
     pub(super) fn cancel(&mut self) {
-        self.current = None;
+        (self.current, self.preparation) = (None, Duration::ZERO);
     }
 
     /// Does nothing if no hold has begun.
@@ -51,7 +55,7 @@ impl HoldLimit {
         let Some((began, limit)) = self.current.take() else {
             return;
         };
-        let took = now.since(began).max(self.preparation);
+        let took = now.since(began).max(std::mem::take(&mut self.preparation));
         self.slow = if took > limit * 3 / 4 {
             self.slow.saturating_add(1)
         } else {
@@ -75,12 +79,24 @@ mod tests {
         let limits = [(); 7].map(|()| {
             let (allowed, needed) = (limit.begin(&image, Mono(0)), Duration::from_millis(70));
             if needed < allowed {
+                limit.record_ready(Mono(0) + needed);
                 limit.begin(&image, Mono(0) + needed);
             }
             limit.end(Mono(0) + allowed.min(needed));
             allowed.as_millis()
         });
         assert_eq!(limits, [50, 50, 50, 100, 100, 100, 100]);
+    }
+
+    #[test]
+    fn a_wait_for_the_metadata_does_not_raise_the_limit() {
+        let (image, mut limit) = (Image::empty(), HoldLimit::default());
+        for _ in 0..5 {
+            assert_eq!(limit.begin(&image, Mono(0)), HOLD_MAX);
+            limit.record_ready(Mono(0));
+            limit.begin(&image, Mono(0) + HOLD_MAX);
+            limit.end(Mono(0) + HOLD_MAX);
+        }
     }
 
     #[test]

@@ -369,6 +369,7 @@ impl RestorePoints {
         let is_current = report.hold == self.hold && self.brokers.contains(&broker);
         match (report.report, &mut self.phase) {
             (Some(Report::Ready(_)), Phase::Preparing { waiting, .. }) if is_current => {
+                self.hold_limit.record_ready(now);
                 waiting.remove(&broker);
             }
             (
