@@ -92,7 +92,7 @@ impl Backup {
                     Ok(()) => {
                         reports
                             .send(command.hold, Report::Ready(v1::ReadyForHold {}))
-                            .await
+                            .await;
                     }
                     Err(error) => reports.failed(command.hold, &error).await,
                 },
