@@ -23,6 +23,7 @@ use tokio::sync::Semaphore;
 
 use crate::audit::Audit;
 use crate::auto_topic_creation::AutoTopicCreation;
+use crate::broker_addresses::BrokerAddresses;
 use crate::brokers::{Broker, Brokers};
 use crate::client_problems::ClientProblemLog;
 use crate::client_telemetry::ClientTelemetry;
@@ -52,6 +53,7 @@ pub(crate) struct GatewayState {
     metadata: MetadataCache,
     controller: ControllerClient,
     brokers: Arc<Brokers>,
+    broker_addresses: BrokerAddresses,
     schema_registry: SchemaRegistry,
     sessions: Arc<FetchSessions>,
     auto_topic_creation: AutoTopicCreation,
@@ -125,6 +127,7 @@ impl GatewayState {
         GatewayState {
             sessions,
             brokers,
+            broker_addresses: BrokerAddresses::default(),
             schema_registry: SchemaRegistry::new(parts.schema_registry, schema_topic, &memory),
             limits: parts.config.connection_limits(),
             memory,
@@ -181,6 +184,10 @@ impl GatewayState {
 
     pub(crate) fn brokers(&self) -> &Brokers {
         &self.brokers
+    }
+
+    pub(crate) fn broker_addresses(&self) -> &BrokerAddresses {
+        &self.broker_addresses
     }
 
     pub(crate) fn schema_registry(&self) -> &SchemaRegistry {

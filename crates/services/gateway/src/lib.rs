@@ -7,6 +7,7 @@ mod app;
 mod audit;
 mod auto_topic_creation;
 mod backup_report;
+mod broker_addresses;
 mod brokers;
 mod client_problems;
 mod client_telemetry;

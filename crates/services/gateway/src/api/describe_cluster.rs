@@ -36,8 +36,9 @@ async fn handle(call: Call, request: DescribeClusterRequest) -> DescribeClusterR
     let image = call.gateway.metadata().image();
     let brokers = image
         .brokers()
-        .filter(|broker| request.include_fenced_brokers || !broker.fenced)
-        .map(|broker| Node::of(&call, broker))
+        .filter(|broker| request.include_fenced_brokers || !broker.fenced);
+    let brokers = Node::all(&call, &image, brokers)
+        .into_iter()
         .map(|node| DescribeClusterBroker {
             broker_id: node.id,
             host: node.host,

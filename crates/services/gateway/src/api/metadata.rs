@@ -245,7 +245,8 @@ fn brokers(call: &Call, image: &Image) -> Vec<MetadataResponseBroker> {
         port: node.port,
         rack: node.rack,
     };
-    listed(image).map(|image| broker(Node::of(call, image))).collect()
+    let nodes = Node::all(call, image, listed(image));
+    nodes.into_iter().map(broker).collect()
 }
 
 fn describe(image: &Image, topic: &TopicImage, operations: i32) -> MetadataResponseTopic {

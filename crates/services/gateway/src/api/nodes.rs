@@ -1,6 +1,5 @@
 //! The brokers as clients see them: ids, addresses, racks, and offline replicas.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use strom_kafka_codec::ByteStr;
@@ -8,6 +7,7 @@ use strom_metadata::{BrokerImage, DirectAddress, Image, PartitionState, replica_
 use strom_types::BrokerId;
 
 use super::Call;
+use crate::broker_addresses::ListenerAddresses;
 use crate::brokers::Broker;
 
 /// The address of a broker, as returned to clients.
@@ -22,7 +22,21 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn of(call: &Call, broker: &BrokerImage) -> Self {
-        let (host, port) = address(call, &call.gateway.metadata().image(), broker);
+        Node::at(call, &addresses(call, &call.gateway.metadata().peek()), broker)
+    }
+
+    /// The same for many brokers of this image.
+    pub(super) fn all<'a>(
+        call: &Call,
+        image: &Image,
+        brokers: impl Iterator<Item = &'a Arc<BrokerImage>>,
+    ) -> Vec<Self> {
+        let addresses = addresses(call, image);
+        brokers.map(|broker| Node::at(call, &addresses, broker)).collect()
+    }
+
+    fn at(call: &Call, addresses: &ListenerAddresses, broker: &BrokerImage) -> Self {
+        let (host, port) = address(call, addresses, broker);
         Node {
             id: broker.id.get(),
             host,
@@ -44,22 +58,26 @@ impl Node {
     }
 }
 
-fn address(call: &Call, image: &Image, broker: &BrokerImage) -> (ByteStr, u16) {
-    if let Some(direct) = direct_address(call, image, broker) {
+pub(super) fn addresses(call: &Call, image: &Image) -> Arc<ListenerAddresses> {
+    call.gateway
+        .broker_addresses()
+        .of(image, &call.connection.listener.name)
+}
+
+fn address(call: &Call, addresses: &ListenerAddresses, broker: &BrokerImage) -> (ByteStr, u16) {
+    if let Some(direct) = direct_address(call, addresses, broker) {
         return (text(&direct.host), direct.port);
     }
     let listener = &call.connection.listener;
     let (host, port) = listener.of_broker(broker.id);
-    let shared = listener
-        .is_shared
-        .then(|| shared_host(image, &listener.name, broker.id));
+    let shared = listener.is_shared.then(|| addresses.shared_host(broker.id));
     (shared.flatten().unwrap_or_else(|| text(&host)), port)
 }
 
 /// The address of the gateway in the broker's process, if this client should use it.
 pub(super) fn direct_address<'a>(
     call: &Call,
-    image: &'a Image,
+    addresses: &'a ListenerAddresses,
     broker: &BrokerImage,
 ) -> Option<&'a DirectAddress> {
     let config = call.gateway.config();
@@ -68,31 +86,7 @@ pub(super) fn direct_address<'a>(
     if config.reads_from_own_rack && racks.is_some_and(|(own, other)| own != other) {
         return None;
     }
-    let listener = &call.connection.listener.name;
-    let all = image.gateways().flat_map(|gateway| &gateway.direct_addresses);
-    undisputed(all.filter(|direct| direct.broker == broker.id && direct.listener == *listener))
-}
-
-/// The metadata keeps a stopped gateway for a few seconds, so it can have an old address beside the new one.
-fn undisputed<T: PartialEq>(mut addresses: impl Iterator<Item = T>) -> Option<T> {
-    let first = addresses.next()?;
-    addresses.all(|other| other == first).then_some(first)
-}
-
-fn shared_host(image: &Image, listener: &str, broker: BrokerId) -> Option<ByteStr> {
-    let listeners = image.gateways().flat_map(|gateway| &gateway.listeners);
-    let same = listeners.filter(|other| other.name == listener);
-    agreed_host(same.map(|other| other.host.as_str()), broker).map(text)
-}
-
-/// Chooses the host for a broker so that every gateway returns the same one. Otherwise, clients would reconnect each
-/// time they ask another gateway. When a gateway joins or leaves, only few brokers get another host.
-fn agreed_host<'a>(hosts: impl Iterator<Item = &'a str>, broker: BrokerId) -> Option<&'a str> {
-    hosts.max_by_key(|host| {
-        let mut hasher = DefaultHasher::new();
-        (host, broker.get()).hash(&mut hasher);
-        (hasher.finish(), *host)
-    })
+    addresses.direct(broker.id)
 }
 
 /// The brokers that Metadata returns: the live ones, as in Kafka. If none is live, all registered brokers are returned.
@@ -143,36 +137,4 @@ pub(super) fn ids(brokers: &[BrokerId]) -> Vec<i32> {
 
 pub(super) fn text(text: &str) -> ByteStr {
     ByteStr::from(text.to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn a_broker_with_two_different_direct_addresses_has_none() {
-        let of = |addresses: &[&'static str]| undisputed(addresses.iter().copied());
-        assert_eq!(of(&["b0", "b0"]), Some("b0"));
-        assert_eq!(of(&["b0", "b0", "old"]), None);
-        assert_eq!(of(&[]), None);
-    }
-
-    #[test]
-    fn gateways_agree_on_a_brokers_host_and_few_brokers_move() {
-        let hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
-        let of = |hosts: &[&'static str], id| agreed_host(hosts.iter().copied(), BrokerId(id));
-        let mut used = BTreeSet::new();
-        for id in 0..30 {
-            let host = of(&hosts, id);
-            assert_eq!(of(&["10.0.0.3", "10.0.0.1", "10.0.0.2", "10.0.0.1"], id), host);
-            if host != Some(hosts[2]) {
-                assert_eq!(of(&hosts[..2], id), host, "its gateway is still there");
-            }
-            used.insert(host);
-        }
-        assert_eq!(used.len(), 3);
-        assert_eq!(of(&[], 0), None);
-    }
 }

@@ -1,8 +1,9 @@
 //! Splits a fetch by partition leader, and merges the replies.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use strom_metadata::{Image, TopicImage};
+use strom_metadata::{BrokerImage, Image, TopicImage};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::local_channel::{FileRange, FileRanges};
 use strom_proto::splice::SplicedMessage;
@@ -12,7 +13,7 @@ use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
 
 use super::partition_data::{failed, partition_data, redirected};
 use super::{Call, FetchAnswers, FetchParams, PREFERRED_REPLICA_SINCE_VERSION, is_urgent};
-use crate::api::nodes::direct_address;
+use crate::api::nodes::{addresses, direct_address};
 use crate::brokers::Broker;
 use crate::fetch_sessions::{NamedPartition, RequestedPartition, SessionFetch, TOPIC_IDS_SINCE_VERSION};
 use crate::nearest_replica::{follower_in_rack, returns_to_leader};
@@ -127,12 +128,16 @@ fn redirects(call: &Call, image: &Image, partition: TopicIdPartition, follower: 
             .partition(partition)
             .is_some_and(|state| state.leader == Some(id))
     };
-    let direct = || direct_address(call, image, image.broker(follower)?);
+    let is_elsewhere = |broker: &Arc<BrokerImage>| {
+        let addresses = addresses(call, image);
+        direct_address(call, &addresses, broker)
+            .is_some_and(|direct| connection.listener.direct.as_ref() != Some(direct))
+    };
     let software = connection.software.name().zip(connection.software.version());
     call.version >= PREFERRED_REPLICA_SINCE_VERSION
         && software.is_some_and(|(name, version)| returns_to_leader(name, version))
         && connection.broker.is_none_or(is_leader)
-        && direct().is_some_and(|direct| connection.listener.direct.as_ref() != Some(direct))
+        && image.broker(follower).is_some_and(is_elsewhere)
         && connection
             .redirects
             .allows(call.gateway.clock().mono(), partition)
