@@ -2,6 +2,7 @@
 tests/harness."""
 
 import contextlib
+import os
 import pathlib
 import subprocess
 import uuid
@@ -9,8 +10,10 @@ from collections.abc import Sequence
 
 from harness import servers
 from harness.ports import free_base_port
+from harness.processes import spawn
 from harness.tools import COMPAT
 
+CLASS_PATH = str(COMPAT / "java" / "target" / "libs" / "*")
 # The same options as in Kafka's scripts. The last one keeps compiler threads alive, so that their CPU time can be read.
 OPTIONS = [
     "-Xms1g", "-Xmx1g", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
@@ -50,6 +53,8 @@ class Kafka:
         self.log = directory / "kafka.log"
         self.bootstrap = ",".join(f"127.0.0.1:{port + n}" for n in range(brokers))
         self.settings: list[pathlib.Path] = []
+        # Further environment variables of the servers.
+        self.variables: dict[str, str] = {}
         self.processes: list[subprocess.Popen[bytes]] = []
         # Controllers have the ids after those of the brokers. A single node has both roles.
         first = 0 if brokers == 1 else 100
@@ -71,7 +76,7 @@ class Kafka:
                 self.settings.append(settings)
 
     def _command(self, *arguments: str) -> list[str]:
-        return ["java", *OPTIONS, "-cp", str(COMPAT / "java" / "target" / "libs" / "*"), *arguments]
+        return ["java", *OPTIONS, "-cp", CLASS_PATH, *arguments]
 
     def start(self) -> None:
         cluster = uuid.uuid4().hex[:22]
@@ -82,7 +87,7 @@ class Kafka:
             for settings in self.settings:
                 command = self._command("kafka.Kafka", str(settings))
                 # As with Strom, each process has its own session, because the kernel divides the CPUs between sessions.
-                self.processes.append(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True))
+                self.processes.append(spawn(command, self.log, env=os.environ | self.variables, start_new_session=True))
         for address in self.bootstrap.split(","):
             servers.wait_ready(address, lambda: all(process.poll() is None for process in self.processes), self.log, seconds=180)
 

@@ -49,11 +49,12 @@ class Delivery:
 Treatment = Callable[[bytes], Delivery | None]
 
 
-def _ip(commands: Iterable[str]) -> None:
+def ip(commands: Iterable[str]) -> None:
     subprocess.run(["ip", "-batch", "-"], input="".join(f"{line}\n" for line in commands), text=True, check=True, timeout=60)
 
 
-def _enter_namespace() -> None:
+def enter_namespace() -> None:
+    """Moves this process to a new network namespace, whose loopback device is down. Raises Missing if that is not allowed."""
     user, group = os.geteuid(), os.getegid()
     if not (shutil.which("ip") and shutil.which("unshare")):
         raise Missing("ip and unshare (apt-get install iproute2 util-linux)")
@@ -68,23 +69,29 @@ def _enter_namespace() -> None:
             pathlib.Path("/proc/self", name).write_text(text)
 
 
+def create_device(mtu: int, flags: int = 0) -> int:
+    """Sets up a new namespace, and returns its TUN device. It gets the packets that a rule sends to the routing table TABLE."""
+    descriptor = os.open("/dev/net/tun", os.O_RDWR)
+    fcntl.ioctl(descriptor, TUNSETIFF, struct.pack("16sH22x", DEVICE.encode(), IFF_TUN | IFF_NO_PI | flags))
+    for device in ("all", DEVICE):
+        for name, value in (("route_localnet", "1"), ("accept_local", "1"), ("rp_filter", "0")):
+            pathlib.Path("/proc/sys/net/ipv4/conf", device, name).write_text(value)
+    ip([
+        f"link set lo mtu {mtu} up", f"link set {DEVICE} mtu {mtu} txqueuelen 10000 up",
+        f"route add default dev {DEVICE} table {TABLE}", "rule add pref 100 lookup local", "rule del pref 0",
+        # Without such an address, getaddrinfo with AI_ADDRCONFIG rejects all IPv4 addresses.
+        f"address add 192.0.2.1/32 dev {DEVICE}",
+    ])
+    return descriptor
+
+
 class Network:
     """Moves this process to a new network namespace, which no packet leaves. Create it before the first thread and the
     first socket. Raises Missing if the machine does not allow that."""
 
     def __init__(self) -> None:
-        _enter_namespace()
-        self._device = os.open("/dev/net/tun", os.O_RDWR)
-        fcntl.ioctl(self._device, TUNSETIFF, struct.pack("16sH22x", DEVICE.encode(), IFF_TUN | IFF_NO_PI))
-        for device in ("all", DEVICE):
-            for name, value in (("route_localnet", "1"), ("accept_local", "1"), ("rp_filter", "0")):
-                pathlib.Path("/proc/sys/net/ipv4/conf", device, name).write_text(value)
-        _ip([
-            f"link set lo mtu {MTU} up", f"link set {DEVICE} mtu {MTU} txqueuelen 10000 up",
-            f"route add default dev {DEVICE} table {TABLE}", "rule add pref 100 lookup local", "rule del pref 0",
-            # Without such an address, getaddrinfo with AI_ADDRCONFIG rejects all IPv4 addresses.
-            f"address add 192.0.2.1/32 dev {DEVICE}",
-        ])
+        enter_namespace()
+        self._device = create_device(MTU)
         self._treatment: Treatment = Delivery
         self._delayed: queue.SimpleQueue[tuple[float, bytes]] = queue.SimpleQueue()
         # The packets that were not delivered at once and unchanged.
@@ -95,10 +102,10 @@ class Network:
     def disturb(self, links: Iterable[Link], treatment: Treatment) -> None:
         """The treatment applies to all links that are not repaired."""
         self._treatment = treatment
-        _ip(rule for link in links for rule in link.rules("add"))
+        ip(rule for link in links for rule in link.rules("add"))
 
     def repair(self, links: Iterable[Link]) -> None:
-        _ip(rule for link in links for rule in link.rules("del"))
+        ip(rule for link in links for rule in link.rules("del"))
 
     def _treat(self) -> None:
         while packet := os.read(self._device, 1 << 16):

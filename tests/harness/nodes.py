@@ -26,6 +26,12 @@ def environment(access_key: str) -> dict[str, str]:
     return {"PATH": os.environ["PATH"], "AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": "secret"}
 
 
+def compile_c(source: pathlib.Path, output: pathlib.Path) -> None:
+    """Builds a library if `output` ends with .so, and otherwise a program."""
+    flags = ["-O1", "-Wall", "-Wextra", "-Werror", *(["-shared", "-fPIC"] if output.suffix == ".so" else [])]
+    subprocess.run(["gcc", *flags, "-o", output, source], check=True, timeout=DEADLINE_S)
+
+
 class NodeProcesses:
     """Controllers, brokers and gateways. They use 100 ports for each gateway, as with scripts/cluster."""
 
@@ -56,6 +62,11 @@ class NodeProcesses:
         # Each process gets its address as its host name and as the source of its connections. That needs harness.network.
         self.has_separate_hosts = False
         self.sync_delays_us: dict[Node, int] = {}
+        # Further variables and preloaded libraries for all processes.
+        self.variables: dict[str, str] = {}
+        self.libraries: list[str] = []
+        # Each process gets its own session. The kernel divides the CPUs between sessions.
+        self.has_sessions = False
         self.processes: dict[Node, subprocess.Popen[bytes]] = {}
         self.is_destroyed = False
         (self.dir / "logs").mkdir(parents=True)
@@ -102,12 +113,11 @@ class NodeProcesses:
     def _shim(self, name: str) -> str:
         library = self.dir / f"{name}.so"
         if not library.exists():
-            flags = ["-O1", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC"]
-            subprocess.run(["gcc", *flags, "-o", library, SHIMS / f"{name}.c"], check=True, timeout=DEADLINE_S)
+            compile_c(SHIMS / f"{name}.c", library)
         return str(library)
 
     def launch(self, node: Node) -> None:
-        variables, shims = environment(self.access_key), []
+        variables, shims = environment(self.access_key) | self.variables, list(self.libraries)
         if self.mutant:
             variables[MUTANT_VARIABLE] = self.mutant
         if offset := self.clock_offsets.get(node):
@@ -125,7 +135,8 @@ class NodeProcesses:
             variables["CHAOS_HOST"] = self.host(node)
         if self.is_destroyed:
             raise self.failure("the run has ended")
-        self.processes[node] = spawn(self._command(node), self.log_file(node), env=variables | {"LD_PRELOAD": " ".join(shims)})
+        variables["LD_PRELOAD"] = " ".join(shims)
+        self.processes[node] = spawn(self._command(node), self.log_file(node), env=variables, start_new_session=self.has_sessions)
 
     def start(self, *nodes: Node) -> None:
         """Starts the processes, and waits until they are ready."""

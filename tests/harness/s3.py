@@ -64,8 +64,11 @@ def export_keys() -> None:
 
 
 @contextlib.contextmanager
-def seaweedfs(scratch: pathlib.Path, volume_mb: int = 64, volumes: int = 50, host: str = "127.0.0.1") -> Iterator[int]:
-    """Yields the port of S3, which listens on `host`. The server is full once it has this number of volumes."""
+def seaweedfs(
+    scratch: pathlib.Path, volume_mb: int = 64, volumes: int = 50, host: str = "127.0.0.1", https: tuple[int, pathlib.Path] | None = None
+) -> Iterator[int]:
+    """Yields the port of S3, which listens on `host`. The server is full once it has this number of volumes. `https` is a
+    further port, and a file with its key and certificate."""
     ports = free_ports(8)
     access, secret = KEYS
     identity = {"name": "test", "credentials": [{"accessKey": access, "secretKey": secret}], "actions": ["Admin"]}
@@ -76,6 +79,8 @@ def seaweedfs(scratch: pathlib.Path, volume_mb: int = 64, volumes: int = 50, hos
     command += [f"-{name}={port}" for name, port in zip(names, ports, strict=True)]
     command += ["-s3", f"-s3.ip.bind={host}", f"-s3.config={scratch / 's3.json'}", "-s3.autoCreateBucket=false"]
     command += ["-s3.port.iceberg=0", "-s3.port.lance=0"]
+    if https:
+        command += [f"-s3.port.https={https[0]}", f"-s3.key.file={https[1]}", f"-s3.cert.file={https[1]}"]
     # By default, it reports statistics to its authors.
     command += ["-master.telemetry=false", f"-master.telemetry.url=http://127.0.0.1:{ports[0]}/"]
     command += [f"-master.volumeSizeLimitMB={volume_mb}", f"-volume.max={volumes}"]
