@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::commands::{Command, Context, ControllerSettings, Outcome, Reply, UncleanElection, evaluate};
 use crate::features::{FeatureRange, STROM_VERSION, SUPPORTED};
-use crate::image::{Image, PartitionState};
+use crate::image::{Image, PartitionState, Safeguards};
 use crate::sessions::BrokerSessions;
 
 pub(crate) fn uuid_bytes(n: u128) -> Bytes {
@@ -134,6 +134,13 @@ impl World {
         };
         self.image.apply_one(&record).expect("a known level");
         self
+    }
+
+    /// As if most brokers had reported this object store.
+    pub(crate) fn choose_store(&mut self, id: u128) {
+        let record = Some(Safeguards::object_store_record(Uuid::from_u128(id), None));
+        let record = v1::MetadataRecord { record };
+        self.image.apply_one(&record).expect("a valid id");
     }
 
     pub(crate) fn evaluate(&self, command: Command) -> Outcome {

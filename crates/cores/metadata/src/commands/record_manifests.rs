@@ -3,7 +3,7 @@
 use strom_proto::convert::topic_id;
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
-use strom_types::{BrokerId, ErrorCode, TopicIdPartition};
+use strom_types::{BrokerId, ErrorCode, ProcessMutant, TopicIdPartition};
 
 use super::{CommandError, Reply, broken, check_broker_epoch, refuse};
 use crate::batch_builder::MetadataBatchBuilder;
@@ -16,6 +16,7 @@ pub(super) fn record_manifests(
     request: v1::RecordManifestsRequest,
 ) -> Result<Reply, CommandError> {
     let sender = check_broker_epoch(&builder.image, request.broker_id, request.broker_epoch)?;
+    check_store(&builder.image, &request.store_id)?;
     let mut topics = request.topics;
     for topic in &mut topics {
         let id = topic_id(&topic.topic_id)
@@ -31,6 +32,19 @@ pub(super) fn record_manifests(
         builder.push(record).map_err(|error| broken(&error))?;
     }
     Ok(Reply::Change(v1::ChangeReply::default()))
+}
+
+/// A leader would wait forever for a manifest in another store. The sender may not know yet that the cluster has left its
+/// store, so only the controller can decide.
+fn check_store(image: &Image, store_id: &[u8]) -> Result<(), CommandError> {
+    let committed = image.safeguards.store_id;
+    if committed.is_some_and(|id| id.as_bytes() == store_id) || ProcessMutant::NoStoreId.is_active() {
+        return Ok(());
+    }
+    Err(refuse(
+        ErrorCode::InvalidRequest,
+        "The manifests are not in the object store that the cluster uses.",
+    ))
 }
 
 /// A former leader's manifest does not count, because its successor may have taken over an older one. A partition that is

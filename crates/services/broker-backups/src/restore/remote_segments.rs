@@ -104,7 +104,11 @@ impl Restores {
             return Ok(());
         }
         let witness = ManifestWitness::of(manifest, broker.clock().wall());
+        let storage = broker.context().remote_storage();
         let request = v1::RecordManifestsRequest {
+            store_id: storage
+                .map(|storage| storage.store_id_bytes())
+                .unwrap_or_default(),
             broker_id: broker.id().get(),
             broker_epoch: broker.epoch().get(),
             topics: vec![v1::TopicManifests {

@@ -53,7 +53,7 @@ impl ManifestReader {
 
     /// The newest manifest, for a caller that does not rebuild it. The error is for operators.
     pub async fn intact(&self, witness: Option<ManifestId>) -> Result<Option<Manifest>, String> {
-        match self.newest(witness).await.map_err(|error| error.to_string())? {
+        match self.newest(|| witness).await.map_err(|error| error.to_string())? {
             NewestManifest::Read(manifest) => Ok(manifest),
             NewestManifest::Unreadable(id) => {
                 Err(format!("{} is damaged or missing", self.folder.name(id.into())))
@@ -63,8 +63,14 @@ impl ManifestReader {
 
     /// The manifest of the witness is read even if the listing lacks it. It also replaces a later one that is unreadable,
     /// because nothing depends on that.
-    pub async fn newest(&self, witness: Option<ManifestId>) -> Result<NewestManifest, ManifestError> {
+    ///
+    /// The listing waits until the cluster has chosen this store. An earlier witness may belong to another one.
+    pub async fn newest(
+        &self,
+        witness: impl FnOnce() -> Option<ManifestId>,
+    ) -> Result<NewestManifest, ManifestError> {
         let listed = self.listed_manifests().await?.pop_last();
+        let witness = witness();
         let mut newest = NewestManifest::Read(None);
         for id in [listed.filter(|_| listed > witness), witness]
             .into_iter()
@@ -200,4 +206,35 @@ pub fn is_unreadable(error: &StoreError) -> bool {
         error.kind(),
         ErrorKind::NotFound | ErrorKind::Damaged | ErrorKind::TooLarge
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::pin::pin;
+
+    use futures::FutureExt;
+    use strom_object_store::Access;
+    use strom_types::{LeaderEpoch, TopicId};
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_read_that_waits_for_a_new_store_ignores_the_witness_of_the_former_one() {
+        let store = ObjectStore::in_memory();
+        store.set_access(Access::Undecided);
+        let partition = TopicIdPartition::new(TopicId(Uuid::from_u128(7)), 0);
+        let reader = ManifestReader::new(store.clone(), "cluster", partition);
+        let witness = Cell::new(Some(ManifestId {
+            leader_epoch: LeaderEpoch(1),
+            sequence: 1,
+        }));
+        let mut read = pin!(reader.newest(|| witness.get()));
+        assert!(read.as_mut().now_or_never().is_none());
+
+        witness.set(None);
+        store.set_access(Access::Granted);
+        assert!(matches!(read.await, Ok(NewestManifest::Read(None))));
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use strom_config::RemoteLimits;
 use strom_locks::Mutex;
 use strom_object_store::{Access, Error, ErrorKind, ObjectStore};
@@ -60,6 +61,11 @@ impl RemoteStorage {
             waiting_leaders: Mutex::default(),
             uploads: Throttle::default(),
         }
+    }
+
+    /// [`store_id`](Self::store_id) for a call to the controllers. It is empty while it is unknown.
+    pub fn store_id_bytes(&self) -> Bytes {
+        self.store_id.borrow().map_or_else(Vec::new, Vec::from).into()
     }
 
     /// The store with the time limit for background work. After a failure, the caller decides when to try again.

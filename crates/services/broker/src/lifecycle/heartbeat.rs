@@ -247,7 +247,7 @@ impl Heartbeat {
     fn heartbeat(&self, controller: &str, log_reports: Vec<v1::LogReport>) -> v1::BrokerHeartbeatRequest {
         let links = self.controller.links().report().borrow().clone();
         let storage = self.broker.context().remote_storage();
-        let store_id = storage.and_then(|storage| *storage.store_id.borrow());
+        let store_id = storage.map(|storage| storage.store_id_bytes());
         let (now, config) = (self.broker.clock().mono(), self.broker.config());
         let has_to_vote = config.has_to_vote(&self.broker.metadata().peek());
         v1::BrokerHeartbeatRequest {
@@ -275,7 +275,7 @@ impl Heartbeat {
             directory_positions: directory_positions(self.broker.dirs()),
             setting_vote: has_to_vote.then(|| setting_vote(config)),
             wall_ms: Some(self.broker.clock().wall().0),
-            store_id: store_id.map_or_else(Vec::new, Vec::from).into(),
+            store_id: store_id.unwrap_or_default(),
             other_run: storage.and_then(|storage| *storage.other_run.borrow()),
             timeline: self.broker.context().lease().read(GrantExchange::timeline),
             endpoint: config.endpoint.clone(),

@@ -217,7 +217,7 @@ impl RemoteLogs {
         manifests: &ManifestReader,
         partition: &Partition,
     ) -> Result<Option<Manifest>, RequestError> {
-        let (key, witness) = (partition.key(), self.witness(partition.key()));
+        let key = partition.key();
         match self.newest_manifest(manifests).await? {
             NewestManifest::Read(manifest) => {
                 Ok(manifest.filter(|manifest| !manifest.predates_tiering(partition.config().history)))
@@ -225,7 +225,7 @@ impl RemoteLogs {
             NewestManifest::Unreadable(id) => {
                 let (remains, now) = (manifests.remains(id).await?, partition.expiry_clock().now());
                 let lost_before = self.lost_before();
-                let rebuilt = remains.rebuild(witness, lost_before, Offset::MAX, now);
+                let rebuilt = remains.rebuild(self.witness(key), lost_before, Offset::MAX, now);
                 rebuilt
                     .map(Some)
                     .map_err(|alarm| RequestError::Rebuild(self.describe(key, &alarm)))

@@ -34,7 +34,7 @@ impl RemoteLogs {
         &self,
         manifests: &ManifestReader,
     ) -> Result<NewestManifest, RequestError> {
-        let witness = self.witness(manifests.partition).map(|witness| witness.id);
+        let witness = || self.witness(manifests.partition).map(|witness| witness.id);
         let newest = manifests.newest(witness).await?;
         if let NewestManifest::Read(Some(manifest)) = &newest
             && let Some(position) = manifest.provenance.position
@@ -87,10 +87,6 @@ impl RemoteLogs {
 
     async fn call_controller(&self, topics: BTreeMap<TopicId, Vec<v1::ManifestWitness>>) {
         let broker = &self.inner.broker;
-        // The cluster has changed to a store that lacks these manifests.
-        if *self.inner.storage.store_id.borrow() != broker.metadata().peek().safeguards().store_id {
-            return;
-        }
         let topics = topics.into_iter().map(|(id, partitions)| v1::TopicManifests {
             topic_id: topic_id_bytes(id),
             partitions,
@@ -99,6 +95,7 @@ impl RemoteLogs {
             broker_id: broker.id().get(),
             broker_epoch: broker.epoch().get(),
             topics: topics.collect(),
+            store_id: self.inner.storage.store_id_bytes(),
         };
         let answer: Result<v1::ChangeReply, CallError> = broker
             .controller()

@@ -9,7 +9,7 @@ use super::super::{BrokerChange, Command, Reply};
 use super::{code, refusal};
 use crate::features::{SAFE_MODE_LEVEL, SUPPORTED, TIERED_STORAGE_LEVEL};
 use crate::image::{Delta, Image};
-use crate::testing::{World, topic_id};
+use crate::testing::{World, topic_id, uuid_bytes};
 use crate::v1;
 use crate::v1::ConfigResourceType as Type;
 use crate::v1::feature_update::UpgradeType;
@@ -354,6 +354,7 @@ fn only_newer_manifests_of_the_current_leader_are_recorded() {
     let mut world = cluster(SAFE_MODE_LEVEL);
     let id = world.create("t", &[&[1, 2]], &[TIERED]);
     let epoch = world.partition(id, 0).leader_epoch.get();
+    world.choose_store(1);
     let mut report = |broker_id, leader_epoch, sequence| {
         let partitions = vec![v1::ManifestWitness {
             leader_epoch,
@@ -361,6 +362,7 @@ fn only_newer_manifests_of_the_current_leader_are_recorded() {
             ..Default::default()
         }];
         let request = v1::RecordManifestsRequest {
+            store_id: uuid_bytes(1),
             broker_id,
             broker_epoch: world.epoch(broker_id).get(),
             topics: vec![v1::TopicManifests {
@@ -385,6 +387,41 @@ fn only_newer_manifests_of_the_current_leader_are_recorded() {
     );
     delete(&mut world, id);
     assert_eq!(world.image.safeguards.witnesses, Default::default());
+}
+
+#[test]
+fn a_manifest_is_recorded_only_for_the_store_that_has_it() {
+    let mut world = cluster(SAFE_MODE_LEVEL);
+    let key = TopicIdPartition::new(world.create("t", &[&[1, 2]], &[]), 0);
+    let recorded = |world: &World| world.image.safeguards.witnesses.manifest(key);
+    let manifest = v1::ManifestWitness {
+        leader_epoch: world.partition(key.topic_id, 0).leader_epoch.get(),
+        ..Default::default()
+    };
+    let report = |world: &mut World, store_id| {
+        let request = v1::RecordManifestsRequest {
+            broker_id: 1,
+            broker_epoch: world.epoch(1).get(),
+            topics: vec![v1::TopicManifests {
+                topic_id: topic_id_bytes(key.topic_id),
+                partitions: vec![manifest],
+            }],
+            store_id,
+        };
+        let is_accepted = world.run(Command::RecordManifests(request)).is_ok();
+        (is_accepted, recorded(world))
+    };
+    // The cluster may still choose another store.
+    assert_eq!(report(&mut world, Default::default()), (false, None));
+    assert_eq!(report(&mut world, uuid_bytes(1)), (false, None));
+    world.choose_store(1);
+    assert_eq!(report(&mut world, uuid_bytes(1)), (true, Some(manifest)));
+
+    world.choose_store(2);
+    assert_eq!(recorded(&world), None);
+    // The leader has sent this before it learned of the change.
+    assert_eq!(report(&mut world, uuid_bytes(1)), (false, None));
+    assert_eq!(report(&mut world, uuid_bytes(2)), (true, Some(manifest)));
 }
 
 #[test]

@@ -65,7 +65,9 @@ fn the_manifest_of_a_restored_partition_is_recorded_before_it_has_a_leader() {
         leader_epoch: world.partition(topic, 0).leader_epoch.get(),
         ..Default::default()
     };
+    world.choose_store(1);
     let request = v1::RecordManifestsRequest {
+        store_id: uuid_bytes(1),
         broker_id: 4,
         broker_epoch: world.epoch(4).get(),
         topics: vec![v1::TopicManifests {
