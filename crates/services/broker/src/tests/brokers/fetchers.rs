@@ -52,7 +52,7 @@ async fn streams_and_connections_follow_the_setting_and_the_feature_level() {
     assert!(cluster.accepted_connections() >= 2 * 6);
     change_under_load(&cluster, 2, || set("2")).await;
     change_under_load(&cluster, 1, || {
-        cluster.finalize_features(REPLICA_FETCHERS_LEVEL - 1)
+        cluster.finalize_features(REPLICA_FETCHERS_LEVEL - 1);
     })
     .await;
     cluster.converge().await;
