@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help setup setup-prebuilt run cluster image package release check lint fmt doc docs bench bench-kafka clean
+.PHONY: help setup setup-prebuilt run cluster image package release check lint fmt doc docs bench bench-kafka bench-scale clean
 .PHONY: compat chaos chaos-deletions drill upgrade containers tutorial soak sim sim-claims
 .PHONY: test test-rust test-programs test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
 
@@ -99,6 +99,10 @@ bench-kafka: setup ## Compare the speed of Strom and Kafka, and draw the chart (
 	@cargo build --release --locked -p strom -p strom-bench-limit --bin strom --example clients
 	@STROM_BIN=target/release/strom tests/bench/servers/run
 	@tests/bench/servers/report --chart docs/concepts/performance.svg
+
+bench-scale: setup ## Measure the limits of large machines, cloud disks and large clusters. ARGS=--help lists the options
+	@cargo build --release --locked -p strom -p strom-bench-limit --bin strom --example brokers
+	@STROM_BIN=target/release/strom tests/bench/scale/run $(ARGS)
 
 compat: setup-prebuilt ## Test with Kafka clients and tools (Python, kcat, Java, Go, Node.js)
 	@tests/compat/run
