@@ -1,5 +1,6 @@
 //! The checks that a topic of the source applies to a batch, according to its configs.
 
+use strom_config::CleanupPolicy;
 use strom_types::WallMs;
 
 /// The source's clock may be this far behind.
@@ -41,7 +42,7 @@ impl SourceChecks {
         Some(SourceChecks {
             bytes_max: usize::try_from(bytes_max).ok()?,
             ahead_ms_max: time_limit("message.timestamp.after.max.ms"),
-            requires_keys: value("cleanup.policy")?.to_ascii_lowercase().contains("compact"),
+            requires_keys: CleanupPolicy::parse(value("cleanup.policy")?).compact,
         })
     }
 
