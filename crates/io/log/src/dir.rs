@@ -211,6 +211,7 @@ impl LogDir {
             .filter_map(|(id, offset)| Some((self.get(*id)?, *offset)))
             .collect();
         let period = self.shared.appended_bytes() / (self.shared.config.page_cache_bytes_max / 2).max(1);
+        let period = u32::try_from(period).unwrap_or(u32::MAX);
         for (log, offset) in &logs {
             let mut state = log.state.lock();
             let end = state.offsets.end;

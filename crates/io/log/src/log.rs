@@ -125,7 +125,7 @@ impl Log {
         let is_unread = entry.is_some();
         let state = LogState {
             jitter_seed: roll::jitter_seed(id),
-            ..LogState::new(&dir, config, entry, journaled)
+            ..LogState::new(config, entry, journaled)
         };
         let path = dir.path.join(id.to_string()).into_boxed_path();
         Arc::new_cyclic(|weak| Log {

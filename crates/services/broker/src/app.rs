@@ -211,7 +211,6 @@ impl App {
         };
         let alter = AlterPartitions {
             broker: broker.clone(),
-            controller: broker.controller().clone(),
             changes: isr_receiver,
         };
         // Each loop is a separate task, so that heartbeats do not wait for the disk operations of another one.

@@ -102,6 +102,7 @@ impl CheckedRecords {
             }
             position += len;
             state.add_batch(&batch.header, marker.as_ref(), by.now);
+            state.record_recent_producers(&batch.header, &files.dir.producer_budget);
             files.track_transaction(&batch.header);
         }
         if let Some((_, last)) = neighbours {

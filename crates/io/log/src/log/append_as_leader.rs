@@ -82,6 +82,7 @@ impl CheckedBatch {
         state.roll_if_due(&stamped, len, by.now);
         let batches = state.tail_batches(stamped.base_offset, stamped.last_offset(), head, body);
         state.add_batch(&stamped, marker.as_ref(), by.now);
+        state.record_recent_producers(&stamped, &files.dir.producer_budget);
         files.track_transaction(&stamped);
         files.enqueue(state, batches);
         Ok(AppendInfo {
@@ -227,7 +228,6 @@ impl LogState {
         }
         self.snapshots.bytes_since += header.total_len() as u64;
         self.offsets.end = header.next_offset();
-        self.record_recent_producers(header.total_len() as u64);
     }
 }
 

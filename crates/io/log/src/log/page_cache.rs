@@ -27,35 +27,29 @@ impl Log {
 /// Estimates which records are still in the page cache. It holds the directory's latest writes, so time is counted in
 /// periods in which the directory fills half of it. Records of the current and the previous period are recent.
 #[derive(Debug, Default)]
-pub(crate) struct RecentRecords(Option<PeriodStarts>);
-
-/// The log's end when the last two periods began.
-#[derive(Clone, Copy, Debug)]
-struct PeriodStarts {
-    period: u64,
+pub(crate) struct RecentRecords {
+    /// `None` before the first one.
+    period: Option<u32>,
+    /// The log's end when the last two periods began.
     previous: Offset,
     current: Offset,
 }
 
 impl RecentRecords {
     /// Called regularly with the directory's period and the log's end.
-    pub(crate) fn advance(&mut self, period: u64, end: Offset) {
-        let (previous, current) = match self.0 {
+    pub(crate) fn advance(&mut self, period: u32, end: Offset) {
+        let (previous, current) = match self.period.replace(period) {
             None => (end, end),
-            Some(starts) if starts.period == period => (starts.previous, starts.current),
-            Some(starts) => (starts.current, end),
+            Some(last) if last == period => (self.previous, self.current),
+            Some(_) => (self.current, end),
         };
         // The log may have been truncated.
-        self.0 = Some(PeriodStarts {
-            period,
-            previous: previous.min(end),
-            current: current.min(end),
-        });
+        (self.previous, self.current) = (previous.min(end), current.min(end));
     }
 
     /// Where the recent records of a log begin that ends at `end`.
     pub(super) fn start(&self, end: Offset) -> Offset {
-        self.0.map_or(end, |starts| starts.previous.min(end))
+        self.period.map_or(end, |_| self.previous.min(end))
     }
 }
 

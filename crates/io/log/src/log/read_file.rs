@@ -48,6 +48,16 @@ pub(super) enum PlanStart {
     IndexFile { len: u64 },
 }
 
+impl Plan {
+    /// The lowest offset at which the first batch may begin, and how many bytes may precede the requested batch.
+    fn floor_and_slack(&self) -> (Offset, usize) {
+        match self.start {
+            PlanStart::Exact(_) => (self.read_range.from, 0),
+            PlanStart::Entry(_) | PlanStart::IndexFile { .. } => (self.segment_base, INDEX_SLACK_BYTES),
+        }
+    }
+}
+
 impl PlanStart {
     /// No later than where the wanted batch begins.
     pub(super) fn position(self) -> u64 {
@@ -73,15 +83,14 @@ impl LogFiles {
         if has_other_records(&*plan.file, plan.first_batch_crc) {
             return Ok(ReadOutcome::Damaged(OTHER_RECORDS.to_owned()));
         }
-        let (mut hint, mut floor, slack) = match plan.start {
-            PlanStart::Exact(_) => (None, plan.read_range.from, 0),
-            PlanStart::Entry(entry) => (entry, plan.segment_base, INDEX_SLACK_BYTES),
+        let mut hint = match plan.start {
+            PlanStart::Exact(_) => None,
+            PlanStart::Entry(entry) => entry,
             PlanStart::IndexFile { len } => {
-                let entry =
-                    self.find_entry(plan.segment_base, IndexLookup::File { len }, plan.read_range.from);
-                (entry, plan.segment_base, INDEX_SLACK_BYTES)
+                self.find_entry(plan.segment_base, IndexLookup::File { len }, plan.read_range.from)
             }
         };
+        let (mut floor, slack) = plan.floor_and_slack();
         let mut position = hint.map_or(plan.start.position(), |entry| entry.position);
         let mut want = plan.read_range.bytes_max.clamp(HEADER_LEN, READ_BYTES_MAX) + slack;
         let failed = |error| self.read_failed(self.io_error("read", plan.segment_base, error));

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use strom_records::BatchHeader;
 use strom_types::Offset;
 
 use super::LogState;
@@ -12,26 +13,25 @@ use super::shared::producer_budget::{ProducerBudget, ProducerReservation};
 use crate::producers::Producers;
 
 /// Bytes of batches between two states.
-const EVERY_BYTES: u64 = 1 << 20;
+const EVERY_BYTES: u32 = 1 << 20;
 /// The last four states are kept. Older ones are thinned out more and more.
-const LATEST: u64 = 4;
+const LATEST: u32 = 4;
 /// The states of a log with more producers would leave too little of the budget for other logs.
 const PRODUCERS_MAX: usize = 10_000;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct RecentProducers {
-    budget: Arc<ProducerBudget>,
     /// Oldest first.
     states: Vec<RecentState>,
-    taken: u64,
-    bytes_since: u64,
+    taken: u32,
+    bytes_since: u32,
     /// The high watermark at the last [`release`](Self::release).
     high_watermark: Offset,
 }
 
 #[derive(Debug)]
 pub(crate) struct RecentState {
-    number: u64,
+    number: u32,
     pub(super) offset: Offset,
     pub(super) producers: Producers,
     /// Number of aborted transactions in the segment that end before this state, as in a snapshot.
@@ -40,27 +40,17 @@ pub(crate) struct RecentState {
 }
 
 impl RecentProducers {
-    pub(super) fn new(budget: Arc<ProducerBudget>) -> Self {
-        RecentProducers {
-            budget,
-            states: Vec::new(),
-            taken: 0,
-            bytes_since: 0,
-            high_watermark: 0,
-        }
-    }
-
     /// If the budget is used up, the new state replaces the oldest ones of this log.
-    fn keep(&mut self, offset: Offset, producers: &Producers, aborted: usize) {
-        self.taken += 1;
+    fn keep(&mut self, budget: &Arc<ProducerBudget>, offset: Offset, producers: &Producers, aborted: usize) {
+        self.taken = self.taken.wrapping_add(1);
         self.bytes_since = 0;
         let taken = self.taken;
         self.states.retain(|state| {
             let reach = LATEST << state.number.trailing_zeros().min(16);
-            taken - state.number < reach
+            taken.wrapping_sub(state.number) < reach
         });
         let reservation = loop {
-            match self.budget.try_reserve(producers.len()) {
+            match budget.try_reserve(producers.len()) {
                 Some(reservation) => break reservation,
                 None if self.states.is_empty() => return,
                 None => drop(self.states.remove(0)),
@@ -108,13 +98,14 @@ impl RecentProducers {
 }
 
 impl LogState {
-    /// Called after a batch of `len` bytes was appended.
-    pub(super) fn record_recent_producers(&mut self, len: u64) {
-        self.recent_producers.bytes_since += len;
+    /// Called after a batch was appended.
+    pub(super) fn record_recent_producers(&mut self, header: &BatchHeader, budget: &Arc<ProducerBudget>) {
+        let len = u32::try_from(header.total_len()).unwrap_or(u32::MAX);
+        self.recent_producers.bytes_since = self.recent_producers.bytes_since.saturating_add(len);
         if self.recent_producers.bytes_since >= EVERY_BYTES && self.producers.len() <= PRODUCERS_MAX {
             let aborted = self.segments.last().map_or(0, |active| active.aborted.len());
             self.recent_producers
-                .keep(self.offsets.end, &self.producers, aborted);
+                .keep(budget, self.offsets.end, &self.producers, aborted);
         }
     }
 
@@ -130,9 +121,9 @@ mod tests {
     use super::*;
 
     fn filled(budget: &Arc<ProducerBudget>) -> RecentProducers {
-        let mut recent = RecentProducers::new(budget.clone());
+        let mut recent = RecentProducers::default();
         for offset in 1..=1_000 {
-            recent.keep(offset, &Producers::default(), 0);
+            recent.keep(budget, offset, &Producers::default(), 0);
         }
         recent
     }

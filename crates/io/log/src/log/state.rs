@@ -11,7 +11,6 @@ use super::page_cache::{FileReads, RecentRecords};
 use super::recent_producers::RecentProducers;
 use super::record_hold::RecordHolds;
 use super::repeated_loans::RepeatedLoans;
-use super::shared::DirShared;
 use super::shared::epoch_journal::EpochStart;
 use super::unsynced::{PendingSync, UnsyncedFiles};
 use crate::config::LogConfig;
@@ -160,12 +159,7 @@ pub(crate) struct Reads {
 
 impl LogState {
     /// `entry` is what a clean stop recorded of the log.
-    pub(super) fn new(
-        dir: &DirShared,
-        config: LogConfig,
-        entry: Option<CheckpointEntry>,
-        journaled: Vec<EpochStart>,
-    ) -> Self {
+    pub(super) fn new(config: LogConfig, entry: Option<CheckpointEntry>, journaled: Vec<EpochStart>) -> Self {
         let entry = entry.map(|mut entry| {
             if let Some(start) = journaled.last().filter(|start| start.seq > entry.journal_seq) {
                 entry.latest_epoch = entry.latest_epoch.max(start.epoch);
@@ -194,7 +188,7 @@ impl LogState {
                 ..EpochFileChanges::default()
             },
             producers: Producers::default(),
-            recent_producers: RecentProducers::new(dir.producer_budget.clone()),
+            recent_producers: RecentProducers::default(),
             snapshots: Snapshots::default(),
             segments: Vec::new(),
             tail: Tail::default(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
-use strom_grpc_client::{ALTER_PARTITION, ControllerClient, alter_partition_outcomes};
+use strom_grpc_client::{ALTER_PARTITION, alter_partition_outcomes};
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
 use strom_replication::{Event, IsrChange, RecoveryState};
@@ -16,7 +16,6 @@ const BATCH_MAX: usize = 10_000;
 
 pub(crate) struct AlterPartitions {
     pub broker: Broker,
-    pub controller: ControllerClient,
     pub changes: mpsc::UnboundedReceiver<IsrChange>,
 }
 
@@ -40,7 +39,7 @@ impl AlterPartitions {
             broker_epoch: self.broker.epoch().get(),
             partitions: batch.iter().map(to_wire).collect(),
         };
-        let call = self.controller.call(
+        let call = self.broker.controller().call(
             CALL_TIMEOUT,
             ALTER_PARTITION,
             request,

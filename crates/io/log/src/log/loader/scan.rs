@@ -189,6 +189,8 @@ impl LogLoader<'_> {
             position,
         };
         let file = self.files.segment_file(segment)?;
+        let failed = |error| self.files.io_error("read", base, error);
+        let read_head = |position| file.read_at(position, HEADER_LEN).map_err(failed);
         let mut index = self.files.load_index(base, end);
         let mut start = LogPosition {
             offset: base,
@@ -196,10 +198,7 @@ impl LogLoader<'_> {
             position: 0,
         };
         if let Some(entry) = index.last() {
-            let head = file
-                .read_at(entry.position, HEADER_LEN)
-                .map_err(|error| self.files.io_error("read", base, error))?;
-            match BatchHeader::parse(&head) {
+            match BatchHeader::parse(&read_head(entry.position)?) {
                 // A later timestamp shows that the time index has lost its end, and retention would come too early.
                 Ok(header)
                     if header.last_offset() == entry.offset
@@ -219,10 +218,9 @@ impl LogLoader<'_> {
         index.release();
         // No checksum covers this time index, so it may be that of another log.
         segment.times_unchecked_from = (start.position > 0).then_some(base);
-        let head = file
-            .read_at(0, HEADER_LEN)
-            .map_err(|error| self.files.io_error("read", base, error))?;
-        segment.first_timestamp = BatchHeader::parse(&head).ok().map(|header| header.max_timestamp);
+        segment.first_timestamp = BatchHeader::parse(&read_head(0)?)
+            .ok()
+            .map(|header| header.max_timestamp);
         segment.index = Some(Box::new(index));
         Ok((at, start))
     }
