@@ -218,7 +218,16 @@ impl Examiner {
         let (topics, up) = (metadata.all_topics().await?, active_brokers(&cluster));
         let of_groups = self.fetch_groups(reports, &up, &topics, &mut state.groups);
         let of_brokers = addresses::of_brokers(&cluster, &self.options);
-        let (of_controllers, (report, groups), faults, directories, min_isr, transactions, mirrors, ()) = tokio::join!(
+        let (
+            of_controllers,
+            (report, ahead_ms, groups),
+            faults,
+            directories,
+            min_isr,
+            transactions,
+            mirrors,
+            (),
+        ) = tokio::join!(
             ask_controllers(controllers, &topics, &self.clock),
             of_groups,
             addresses::faults(&self.options, of_brokers, self.answer_max),
@@ -230,7 +239,8 @@ impl Examiner {
         );
         let (quorum, answered, new_replicas, balancer) = of_controllers;
         let state_of_quorum = quorum.as_ref().ok();
-        facts.controller_clock = state_of_quorum.and_then(|state| replicas::leader_clock(state, answered));
+        facts.controller_clock =
+            state_of_quorum.and_then(|state| replicas::leader_clock(state, answered, ahead_ms));
         let snapshot = ClusterSnapshot {
             cluster: &cluster,
             topics: &topics,
@@ -268,15 +278,23 @@ impl Examiner {
         }
     }
 
+    /// Also returns how far the controller's clock is ahead, which only the time of the report tells.
     async fn fetch_groups(
         &self,
         client: &Client,
         up: &[i32],
         topics: &[TopicView],
         history: &mut GroupHistory,
-    ) -> (Result<Option<HealthReport>, KafkaError>, ConsumerFacts) {
+    ) -> (
+        Result<Option<HealthReport>, KafkaError>,
+        Option<i64>,
+        ConsumerFacts,
+    ) {
         let is_wanted = |id: &String| self.groups.as_ref().is_none_or(|groups| groups.contains_key(id));
+        let asked = self.clock.wall();
         let mut report = health_report(client).await;
+        let described = report.as_ref().ok().and_then(Option::as_ref);
+        let ahead_ms = described.and_then(|one| replicas::controller_ahead_ms(one, asked, self.clock.wall()));
         let progress = async {
             match &mut report {
                 Ok(Some(report)) => Ok(report
@@ -293,7 +311,11 @@ impl Examiner {
             }
         };
         let progress = Box::pin(progress).await;
-        (report, Box::pin(groups::complete(client, topics, progress)).await)
+        (
+            report,
+            ahead_ms,
+            Box::pin(groups::complete(client, topics, progress)).await,
+        )
     }
 }
 

@@ -68,11 +68,23 @@ fn silent_ms(state: &QuorumState, id: i32) -> Option<u64> {
     u64::try_from(now - heard).ok()
 }
 
-/// The leader, and how far its clock is ahead. It stamps the fetches that arrive several times a second.
-pub(super) fn leader_clock(state: &QuorumState, answered: WallMs) -> Option<(i32, i64)> {
+/// How far the clock of the controller that has described the nodes is ahead at least, or behind if negative.
+pub(super) fn controller_ahead_ms(report: &HealthReport, asked: WallMs, answered: WallMs) -> Option<i64> {
+    let time_ms = report.nodes.as_ref()?.time_ms?;
+    Some(time_ms.saturating_sub(time_ms.max(asked.0).min(answered.0)))
+}
+
+/// The leader, and how far its clock is ahead. Without `reported_ms`, that follows from the fetches that arrive several
+/// times a second. Kafka's leader stamps them itself, while in Strom 0.4 the gateway does.
+pub(super) fn leader_clock(
+    state: &QuorumState,
+    answered: WallMs,
+    reported_ms: Option<i64>,
+) -> Option<(i32, i64)> {
     let members = state.current_voters.iter().chain(&state.observers);
     let newest = members.map(|member| member.last_fetch_timestamp).max()?;
-    (state.leader_id >= 0 && newest > 0).then_some((state.leader_id, newest.saturating_sub(answered.0)))
+    let ahead_ms = reported_ms.unwrap_or_else(|| newest.saturating_sub(answered.0));
+    (state.leader_id >= 0 && newest > 0).then_some((state.leader_id, ahead_ms))
 }
 
 /// Of the brokers that have answered.
@@ -221,4 +233,28 @@ fn partitions(
         }
     }
     troubled
+}
+
+#[cfg(test)]
+mod tests {
+    use strom_proto::v1::DescribeNodesReply;
+
+    use super::*;
+
+    #[test]
+    fn a_slow_answer_does_not_make_the_controllers_clock_wrong() {
+        let ahead_ms = |time_ms| {
+            let nodes = Some(DescribeNodesReply {
+                time_ms,
+                ..DescribeNodesReply::default()
+            });
+            let report = HealthReport {
+                nodes,
+                ..HealthReport::default()
+            };
+            controller_ahead_ms(&report, WallMs(10_000), WallMs(18_000))
+        };
+        let times = [Some(10_000), Some(78_000), Some(1_000), None];
+        assert_eq!(times.map(ahead_ms), [Some(0), Some(60_000), Some(-9_000), None]);
+    }
 }
