@@ -226,6 +226,15 @@ fn a_reported_state_is_a_finding_only_if_it_outlasts_a_restart_and_has_no_known_
     assert_eq!(with(vec![unready(130)]), ["Warning: Broker 1 is not ready"]);
     let degraded = problem(node_problem::Kind::Degraded, 130);
     assert_eq!(with(vec![degraded.clone()]), ["Warning: Broker 1 is degraded"]);
+    let unusable = NodeProblem {
+        topic: "orders".to_owned(),
+        ..problem(node_problem::Kind::IoError, 130)
+    };
+    let findings = with(vec![unready(130), unusable]);
+    assert!(
+        matches!(&findings[..], [only] if !only.contains("ready")),
+        "{findings:?}"
+    );
     let full = problem(node_problem::Kind::FullDisk, 130);
     assert_eq!(
         with(vec![degraded, full]),

@@ -69,9 +69,11 @@ fn explains_state(finding: &Finding, process: &NodeProcess<'_>) -> bool {
             | K::ObjectStore
             | K::KeptLogs
             | K::NoRestorePoints
+            | K::NoLeader
     );
     is_of_many_nodes
         || process.subjects.iter().any(|subject| match subject {
+            Subject::Broker { .. } if finding.kind == K::UnusableLog => finding.subject == *subject,
             Subject::Broker { id } => explains_replicas(finding, *id),
             _ => finding.subject == *subject && !finding.is_event && finding.kind.is_about_infrastructure(),
         })
