@@ -239,7 +239,7 @@ impl Session {
     fn record_reply(&mut self, key: &NamedPartition, data: &PartitionData) -> bool {
         let has_data = data.records.as_ref().is_some_and(|records| !records.is_empty());
         if has_data {
-            self.served = Some(key.clone());
+            self.served = Some(key.detached());
         }
         let sent = LastSent {
             high_watermark: data.high_watermark,
