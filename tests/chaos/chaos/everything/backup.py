@@ -27,6 +27,8 @@ UNCHANGING = {"min.compaction.lag.ms": str(30 * DAY_MS)}
 ALLOW_OUTDATED = "strom.restore.allow.outdated"
 # A restore point reads the previous one at most this long after its own moment.
 STORING_S_MAX = 10
+# How long to wait for a restore that may never end.
+DOUBTFUL_RESTORE_S = 5
 
 
 class CommandFailed(Exception):
@@ -90,9 +92,13 @@ class RestorePoint:
                 return earlier.moment
         return 0.0
 
+    @property
+    def has_outdated_coordinator(self) -> bool:
+        return any(name == "__transaction_state" for name, _ in self.leaderless)
+
     def restored(self, topic: Topic, partition: int, log: Log, allows_outdated: bool = True) -> PartitionLog:
         is_outdated = (topic.name, partition) in self.leaderless
-        has_outdated_coordinator = allows_outdated and any(name == "__transaction_state" for name, _ in self.leaderless)
+        has_outdated_coordinator = allows_outdated and self.has_outdated_coordinator
         return PartitionLog(topic, partition, log, is_outdated, self.backed_up_at if is_outdated else 0.0, has_outdated_coordinator)
 
     def is_incomplete(self, topic: Topic) -> bool:
@@ -208,10 +214,14 @@ class TopicRestore:
     def __init__(self, run: Run, nodes: Nodes, topic: Topic, name: str) -> None:
         self.run, self.nodes, self.topic, self.name = run, nodes, topic, name
         self.began = time.time()
+        self.allows_outdated = False
 
     def from_point(self, point: RestorePoint) -> bool:
+        """If only a coordinator is outdated, the restore either is exact or waits for the permission to abort an open
+        transaction. With that permission, it must end."""
+        self.allows_outdated |= point.is_incomplete(self.topic)
         config = {"strom.restore.topic": f"{self.topic.name}@{point.time}", **UNCHANGING}
-        if point.is_incomplete(self.topic):
+        if self.allows_outdated:
             config[allow_outdated(self.run)] = "true"
         try:
             self.nodes.client.create_topic(self.name, -1, -1, config)
@@ -219,7 +229,13 @@ class TopicRestore:
             self.run.log(f"cannot restore {self.topic.name} from {point}: {failure!r}")
             self.run.figures["topic_restores_refused"] += 1
             return False
-        anomalies = self._compare(point.moment, point, self._has_expired(point.moment))
+        may_wait = point.has_outdated_coordinator and not self.allows_outdated
+        anomalies = self._compare(point.moment, point, may_wait or self._has_expired(point.moment))
+        if may_wait and anomalies is None and not self._is_left_behind():
+            self.run.log(f"restoring {self.topic.name} again with permission, because a coordinator is outdated in {point}")
+            self.delete()
+            self.name, self.allows_outdated = f"{self.name}-outdated", True
+            return self.from_point(point)
         self.run.report("restore", anomalies or [], f"topic from {point}: ")
         return anomalies == []
 
@@ -258,8 +274,8 @@ class TopicRestore:
     def _is_left_behind(self) -> bool:
         return any(period.end > self.began for period in self.run.backup_changes)
 
-    def _compare(self, moment: float, origin: RestorePoint | None, was_expired: bool) -> list[Anomaly] | None:
-        """None if the restore may never end. It keeps its restore point, unless that had expired before it began."""
+    def _compare(self, moment: float, origin: RestorePoint | None, may_never_end: bool) -> list[Anomaly] | None:
+        """None if the restore is given up. It keeps its restore point, unless that had expired before it began."""
         run, nodes, topic = self.run, self.nodes, self.topic
         keys = [(self.name, partition) for partition in range(topic.partitions)]
 
@@ -268,19 +284,19 @@ class TopicRestore:
             return all(key in placements and placements[key].leader >= 0 for key in keys)
 
         try:
-            seconds = 5 if was_expired else DEADLINE_S
+            seconds = DOUBTFUL_RESTORE_S if may_never_end else DEADLINE_S
             wait_for("the topic is restored", lambda: self._is_left_behind() or has_leaders(), seconds, every=0.3)
             if not self._is_left_behind():
                 wait_until_stable(nodes, keys)
                 logs = run.read(nodes, self.name, topic.partitions)
                 run.figures["topic_restores"] += 1
                 restored = [
-                    origin.restored(topic, n, log, origin.is_incomplete(topic)) if origin else PartitionLog(topic, n, log)
+                    origin.restored(topic, n, log, self.allows_outdated) if origin else PartitionLog(topic, n, log)
                     for n, log in logs.items()
                 ]
                 return list(check_logs(run.ledger, restored, moment))
         except ScenarioFailed as failure:
-            if not was_expired and not self._is_left_behind():
+            if not may_never_end and not self._is_left_behind():
                 return [("stuck", str(failure))]
         run.figures["topic_restores_given_up"] += 1
         return None
