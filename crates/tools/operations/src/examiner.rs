@@ -278,7 +278,7 @@ impl Examiner {
         }
     }
 
-    /// Also returns how far the controller's clock is ahead, which only the time of the report tells.
+    /// Also returns how far the controller's clock is ahead, which depends on the time of the report.
     async fn fetch_groups(
         &self,
         client: &Client,
