@@ -172,11 +172,14 @@ fn concurrent_writes_and_syncs_lose_nothing_durable_in_a_power_failure() {
     wait_until_durable(&logs);
     wait_until("the segments have everything", || dir.queued_bytes() == 0);
     disk.close();
-    append(&logs[0], 1, LARGE).unwrap();
-    wait_until("it is in its file", || logs[0].written_offset() == 13);
-    let ends = Vec::from_iter((0..8).map(|seed| lose_power(&disk, seed, &durable_contents(&logs))[0]));
+    // A power failure may also keep what was not synced.
+    let has_cut = (0..100).any(|seed| {
+        let end = append(&logs[0], 1, LARGE).unwrap().last_offset + 1;
+        wait_until("it is in its file", || logs[0].written_offset() == end);
+        lose_power(&disk, seed, &durable_contents(&logs))[0] < end
+    });
     disk.open_gate();
-    assert!(ends.contains(&12), "no power failure has cut a file");
+    assert!(has_cut, "no power failure has cut a file");
 }
 
 #[test]
