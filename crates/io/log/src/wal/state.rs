@@ -56,8 +56,8 @@ pub(super) struct WalFile<L> {
     pub(super) released: u64,
     pub(super) first_seq: u64,
     pub(super) last_seq: u64,
-    /// The logs whose first entry since the beginning of a release is in the file. A release covers all of their
-    /// entries up to the next one, or none.
+    /// Each log is listed with its first entry after a release has begun. Its further entries need no listing, because
+    /// the next release covers them together with that one.
     pub(super) logs: Vec<Weak<L>>,
 }
 
@@ -142,7 +142,7 @@ impl<L> State<L> {
 
     /// Records the logs of the entry that has just begun.
     pub(super) fn list_logs(&mut self, parts: &[WalPart<L>]) {
-        let first = parts.iter().filter(|part| part.previous_seq < self.release_bound);
+        let first = parts.iter().filter(first_since(self.release_bound));
         if let Some(current) = self.files.back_mut() {
             current.logs.extend(first.map(|part| part.log.clone()));
         }
@@ -161,7 +161,7 @@ impl<L> State<L> {
     /// The most that a replay of these parts can take. [`RESERVED_PER_LOG`] counts once per log until the next release
     /// begins, which frees everything reserved before it.
     pub(super) fn bytes_to_reserve(&self, parts: &[WalPart<L>]) -> u64 {
-        let first = |part: &&WalPart<L>| part.previous_seq < self.release_bound;
+        let first = first_since(self.release_bound);
         let bytes: u64 = parts.iter().map(|part| u64::from(part.location.len)).sum();
         bytes + parts.iter().filter(first).count() as u64 * RESERVED_PER_LOG
     }
@@ -209,6 +209,11 @@ impl<L> State<L> {
     fn room_in_free(&self) -> u64 {
         self.free.len() as u64 * self.file_bytes
     }
+}
+
+/// Whether a part is the first one of its log since the release with this bound began.
+fn first_since<L>(release_bound: u64) -> impl Fn(&&WalPart<L>) -> bool {
+    move |part| part.previous_seq < release_bound
 }
 
 #[cfg(test)]
