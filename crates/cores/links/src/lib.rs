@@ -3,6 +3,7 @@
 
 mod contact;
 mod gateway_stance;
+mod interruptions;
 mod link;
 mod links;
 mod path;

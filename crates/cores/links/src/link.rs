@@ -5,6 +5,7 @@ use std::time::Duration;
 use strom_proto::v1::link_problem::State;
 use strom_types::Mono;
 
+use crate::interruptions::Interruptions;
 use crate::path::{Path, PathId, PathRoute};
 
 /// Other paths are tried from this number of late pings on, and a link is bad from the second.
@@ -51,6 +52,7 @@ pub(crate) struct Link {
     is_given_up: bool,
     direct_failure: Option<PathFailure>,
     is_disk_stalled: bool,
+    interruptions: Interruptions,
     pub(crate) troubled_since: Option<Mono>,
 }
 
@@ -67,6 +69,7 @@ impl Link {
             is_given_up: false,
             direct_failure: None,
             is_disk_stalled: false,
+            interruptions: Interruptions::default(),
             troubled_since: None,
         }
     }
@@ -75,6 +78,7 @@ impl Link {
     /// silent peer keeps its connections.
     pub(crate) fn end_round(&mut self, may_give_up: bool, effects: &mut Vec<LinkEffect>) {
         self.current.end_round();
+        self.interruptions.end_round(self.current.silent_rounds);
         let current = &self.current;
         for trial in &mut self.trials {
             trial.end_round();
@@ -251,7 +255,8 @@ impl Link {
             true if self.current.silent_rounds >= SILENT_ROUNDS => Some(State::Silent),
             true if self.is_disk_stalled => Some(State::StalledDisk),
             true => Some(State::Slow),
-            false => self.needs_tunnel().then_some(State::Bypassed),
+            false if self.needs_tunnel() => Some(State::Bypassed),
+            false => self.interruptions.is_flapping().then_some(State::Flapping),
         }
     }
 

@@ -9,11 +9,12 @@ use strom_proto::v1::link_problem::State;
 use strom_telemetry::SeriesWriter;
 use tokio::sync::watch;
 
-const STATES: [(State, &str); 4] = [
+const STATES: [(State, &str); 5] = [
     (State::Bypassed, "bypassed"),
     (State::Slow, "slow"),
     (State::Silent, "silent"),
     (State::StalledDisk, "stalled_disk"),
+    (State::Flapping, "flapping"),
 ];
 
 #[derive(Debug)]

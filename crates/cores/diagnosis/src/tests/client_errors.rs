@@ -64,6 +64,32 @@ fn slow_disk(facts: &mut Facts, broker: usize) {
 }
 
 #[test]
+fn a_deletion_that_waits_for_a_restore_point_is_no_outage() {
+    let mut facts = with([ClientProblem {
+        operation: "DeleteRecords".to_owned(),
+        waited_ms: 5_000,
+        ..failing(ErrorCode::RequestTimedOut, 40)
+    }]);
+    let failed = "Requests for the topic orders fail with REQUEST_TIMED_OUT";
+    assert_eq!(
+        causes(&facts),
+        [format!("Failure: {failed}, and the cause is unknown")]
+    );
+
+    facts.nodes.restore_point_age_ms = Some(8_000);
+    assert_eq!(
+        causes(&facts),
+        [format!(
+            "Warning: {failed}, because deletions wait for a restore point"
+        )]
+    );
+
+    // Restore points also wait for brokers without a replica of the topic.
+    slow_disk(&mut facts, 2);
+    assert_eq!(causes(&facts), ["Warning: The disk of broker 2 is slow"]);
+}
+
+#[test]
 fn an_io_error_of_the_leader_explains_storage_errors() {
     let detail = "partition orders-0: cannot open /data/a/0.log: Permission denied (os error 13)";
     let report = |mut facts: Facts| {

@@ -1,6 +1,6 @@
 //! Broken and slow links, and the crashes and restarts that look like them.
 
-use strom_proto::v1::link_problem::State::{self, Bypassed, Silent, Slow, StalledDisk};
+use strom_proto::v1::link_problem::State::{self, Bypassed, Flapping, Silent, Slow, StalledDisk};
 use strom_proto::v1::node_description::State as NodeState;
 use strom_proto::v1::{LinkPeer, LinkProblem, NodeProblem, node_problem};
 use strom_types::TopicPartition;
@@ -238,6 +238,17 @@ fn several_slow_brokers_are_not_taken_for_a_zone() {
     report(&mut facts, &[0, 1, 2], &[0, 1, 2], Slow, "");
     let slow = [0, 1, 2].map(|id| format!("Warning: Broker {id} or its network is slow"));
     assert_eq!(causes(&facts), slow);
+}
+
+#[test]
+fn a_flapping_link_is_a_warning() {
+    let mut facts = cluster(3);
+    both_ways(&mut facts, &[0], &[1], Flapping);
+    assert_finding(
+        &facts,
+        "Warning: The link between broker 0 and broker 1 is unstable",
+        &["Pings have been interrupted repeatedly"],
+    );
 }
 
 #[test]

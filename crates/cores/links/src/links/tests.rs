@@ -179,6 +179,25 @@ fn a_flapping_link_is_bypassed_once() {
 }
 
 #[test]
+fn short_interruptions_are_reported_if_they_repeat() {
+    let states_after = |interruptions, up| {
+        let mut gateway = Gateway::new(topology(3));
+        for _ in 0..interruptions {
+            gateway.run(2, all_paths_to("b0", None));
+            gateway.run(up, |_, _| QUICK);
+        }
+        let (states, bad_brokers) = (gateway.states(), gateway.report().bad_brokers);
+        gateway.run(20, |_, _| QUICK);
+        assert_eq!((gateway.changes(), gateway.states()), (vec![], vec![]));
+        assert_eq!(bad_brokers, []);
+        states
+    };
+    assert_eq!(states_after(3, 6), []);
+    assert_eq!(states_after(4, 6), [State::Flapping]);
+    assert_eq!(states_after(10, 30), []);
+}
+
+#[test]
 fn a_peer_that_is_slow_or_paused_gets_no_tunnel() {
     let mut gateway = Gateway::new(topology(3));
     for _ in 0..10 {

@@ -8,6 +8,13 @@ pub(super) fn explanation(error: ErrorCode) -> Option<(&'static str, &'static st
     Some((reason, advice))
 }
 
+/// The explanation for deletions that time out in a cluster with backups.
+pub(super) const PENDING_DELETION: (&str, &str) = (
+    "deletions wait for a restore point",
+    "Repeat the request with a timeout above strom.backup.interval.ms. A topic is deleted without that, as soon as its \
+     open transactions have ended and a restore point has its records.",
+);
+
 /// Whether a consumer with this error cannot be a member of its group.
 pub(super) fn refuses_members(error: ErrorCode) -> bool {
     use ErrorCode as E;

@@ -6,8 +6,10 @@ use strom_proto::v1::ClientProblem;
 use strom_proto::v1::client_problem::Kind;
 use strom_types::ErrorCode;
 
-use super::advice::{explanation, refuses_members};
-use super::known_causes::{find_cause, has_restarted, intended_causes, serving_broker};
+use super::advice::{PENDING_DELETION, explanation, refuses_members};
+use super::known_causes::{
+    find_cause, has_restarted, intended_causes, serving_broker, waits_for_restore_point,
+};
 use super::reports::{ProblemReport, REPEATS_MIN, SharedProblem, merge};
 use crate::facts::Facts;
 use crate::finding::FindingKind::{RepeatedError, WaitingRequests};
@@ -122,6 +124,7 @@ fn is_outage(facts: &Facts, problem: &ClientProblem) -> bool {
     lasted_ms >= OUTAGE_MS_MIN
         && problem.last_ms_ago <= pause_ms_max(problem.waited_ms)
         && !has_restarted(facts, problem)
+        && !waits_for_restore_point(facts, problem)
 }
 
 /// Whether the request has failed because its topic does not exist.
@@ -184,31 +187,11 @@ fn symptom(shared: &SharedProblem<'_>) -> String {
 
 fn own_finding(facts: &Facts, shared: &SharedProblem<'_>, severity: Severity) -> Finding {
     let (problem, error) = (shared.latest, error_of(shared.latest));
-    let (name, noun) = (problem.resource.clone(), noun(problem));
-    let (target, subject, command) = match (shared.names(|one| &one.resource).len(), noun) {
-        (0, _) => (String::new(), Subject::Cluster, None),
-        (1, _) => {
-            let (target, argument) = (format!(" for the {noun} {name}"), last_argument(&name));
-            let (subject, command) = match noun {
-                // The group's own warnings would become symptoms of a notice.
-                "group" if severity == Notice => {
-                    (Subject::Cluster, Some(format!("strom group describe {argument}")))
-                }
-                "group" => (
-                    Subject::Group { name },
-                    Some(format!("strom group describe {argument}")),
-                ),
-                "topic" => (
-                    Subject::Topic { name },
-                    Some(format!("strom topic describe {argument}")),
-                ),
-                _ => (Subject::Transaction { name }, None),
-            };
-            (target, subject, command)
-        }
-        _ => (format!(" for several {noun}s"), Subject::Cluster, None),
+    let (target, subject, command) = target(shared, severity);
+    let known = match shared.problems().all(|one| waits_for_restore_point(facts, one)) {
+        true => Some(PENDING_DELETION),
+        false => error.and_then(explanation),
     };
-    let known = error.and_then(explanation);
     let why = known.map_or(", and the cause is unknown".to_owned(), |(reason, _)| {
         format!(", because {reason}")
     });
@@ -243,6 +226,34 @@ fn own_finding(facts: &Facts, shared: &SharedProblem<'_>, severity: Severity) ->
         finding = finding.evidence("Clients have given up waiting, and have disconnected.");
     }
     shared.with_counts(finding.command("strom trace slow"), "late request")
+}
+
+/// The words for the resources of the requests, the subject of their finding, and the command that describes it.
+fn target(shared: &SharedProblem<'_>, severity: Severity) -> (String, Subject, Option<String>) {
+    let (name, noun) = (shared.latest.resource.clone(), noun(shared.latest));
+    match (shared.names(|one| &one.resource).len(), noun) {
+        (0, _) => (String::new(), Subject::Cluster, None),
+        (1, _) => {
+            let (target, argument) = (format!(" for the {noun} {name}"), last_argument(&name));
+            let (subject, command) = match noun {
+                // The group's own warnings would become symptoms of a notice.
+                "group" if severity == Notice => {
+                    (Subject::Cluster, Some(format!("strom group describe {argument}")))
+                }
+                "group" => (
+                    Subject::Group { name },
+                    Some(format!("strom group describe {argument}")),
+                ),
+                "topic" => (
+                    Subject::Topic { name },
+                    Some(format!("strom topic describe {argument}")),
+                ),
+                _ => (Subject::Transaction { name }, None),
+            };
+            (target, subject, command)
+        }
+        _ => (format!(" for several {noun}s"), Subject::Cluster, None),
+    }
 }
 
 /// Where the requests went.

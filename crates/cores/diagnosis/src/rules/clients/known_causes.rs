@@ -23,18 +23,28 @@ struct RequestPath<'a> {
     partition: Option<TopicPartition>,
     /// The leader or the coordinator.
     broker: Option<i32>,
-    /// The other replicas that can make this request fail or wait.
-    replicas: Vec<i32>,
+    /// The other brokers that can make this request fail or wait.
+    peers: Vec<i32>,
     shortage: Option<&'a PartitionFacts>,
     group: Option<&'a String>,
     reads: bool,
     writes: bool,
+    needs_restore_point: bool,
     error: Option<ErrorCode>,
 }
 
 /// States in which the cluster refuses requests on purpose. They become findings only if clients run into them.
 pub(super) fn intended_causes(facts: &Facts) -> impl Iterator<Item = Finding> {
     facts.mirrors.iter().flat_map(waiting_groups)
+}
+
+/// Whether a deletion has timed out, because the backup must have the records first.
+pub(super) fn waits_for_restore_point(facts: &Facts, problem: &ClientProblem) -> bool {
+    let has_backups =
+        facts.nodes.restore_point_age_ms.is_some() || facts.nodes.restore_point_obstacle.is_some();
+    has_backups
+        && error_of(problem) == Some(ErrorCode::RequestTimedOut)
+        && ["DeleteTopics", "DeleteRecords"].contains(&problem.operation.as_str())
 }
 
 /// The index of the most severe finding that explains the problem.
@@ -124,15 +134,20 @@ impl<'a> RequestPath<'a> {
             false => waits_for_followers,
         };
         let replicas = partition.iter().flat_map(|(_, placement)| &placement.replicas);
+        let needs_restore_point = waits_for_restore_point(facts, problem);
         Some(RequestPath {
             gateway: gateway_name(facts, gateway),
             broker: serving_broker(facts, problem),
-            replicas: replicas.copied().filter(matters).collect(),
+            peers: match needs_restore_point {
+                true => facts.brokers.keys().copied().collect(),
+                false => replicas.copied().filter(matters).collect(),
+            },
             partition: partition.map(|(key, _)| key),
             shortage,
             group: (problem.resource_type == "GROUP").then_some(&problem.resource),
             reads: ["Fetch", "ShareFetch", "ListOffsets"].contains(&problem.operation.as_str()),
             writes,
+            needs_restore_point,
             error,
         })
     }
@@ -140,7 +155,7 @@ impl<'a> RequestPath<'a> {
     fn is_disturbed_by(&self, finding: &Finding) -> bool {
         use FindingKind as K;
         let on_broker = self.broker.is_some_and(|id| finding.is_about_broker(id));
-        let on_replica = self.replicas.iter().any(|id| finding.is_about_broker(*id));
+        let on_peer = self.peers.iter().any(|id| finding.is_about_broker(*id));
         let on_gateway = matches!(&finding.subject, Subject::Gateway { name } if *name == self.gateway);
         let is_unavailable = self
             .shortage
@@ -153,20 +168,21 @@ impl<'a> RequestPath<'a> {
         );
         match finding.kind {
             K::NoQuorum | K::LostMetadata | K::BadNetwork | K::WaitingForBackup => true,
-            K::NoLeader => self.shortage.is_some_and(|one| !one.has_leader),
+            K::NoLeader => self.needs_restore_point || self.shortage.is_some_and(|one| !one.has_leader),
             K::Mirror => {
                 self.error == Some(ErrorCode::CoordinatorLoadInProgress)
                     && matches!(&finding.subject, Subject::Group { name } if Some(name) == self.group)
             }
-            K::ObjectStore => self.reads && is_of_storage,
-            K::DamagedLog => on_broker && self.reads && is_of_storage || on_replica && is_unavailable,
-            K::UnusableLog => (on_broker || on_replica) && finding.covers(self.partition.as_ref()),
-            K::FullDisk => self.writes && on_broker || on_replica,
+            K::ObjectStore => self.needs_restore_point || self.reads && is_of_storage,
+            K::NoRestorePoints | K::IncompleteBackup => self.needs_restore_point,
+            K::DamagedLog => on_broker && self.reads && is_of_storage || on_peer && is_unavailable,
+            K::UnusableLog => (on_broker || on_peer) && finding.covers(self.partition.as_ref()),
+            K::FullDisk => self.writes && on_broker || on_peer,
             K::Restarting
             | K::DemotedBroker
             | K::ReplicasOutOfSync
             | K::ThrottledReplicas
-            | K::OutdatedLeader => is_unavailable && (on_broker || on_replica),
+            | K::OutdatedLeader => is_unavailable && (on_broker || on_peer),
             K::BadZone
             | K::BadMachine
             | K::CutOffNode
@@ -178,7 +194,7 @@ impl<'a> RequestPath<'a> {
             | K::RestartLoop
             | K::HangingBroker
             | K::BrokerDown
-            | K::SlowDisk => on_broker || on_replica || on_gateway,
+            | K::SlowDisk => on_broker || on_peer || on_gateway,
             _ => false,
         }
     }

@@ -79,14 +79,23 @@ fn count(cause: &Cause<'_>, state: State) -> usize {
 }
 
 fn is_slow(cause: &Cause<'_>) -> bool {
-    2 * count(cause, State::Slow) > cause.links.len()
+    2 * (count(cause, State::Slow) + count(cause, State::Flapping)) > cause.links.len()
+}
+
+/// The state of most links, and what has happened to their pings.
+fn condition(cause: &Cause<'_>) -> (&'static str, &'static str) {
+    match is_slow(cause) {
+        true if count(cause, State::Flapping) > count(cause, State::Slow) => {
+            ("unstable", "been interrupted repeatedly")
+        }
+        true => ("slow", "been late"),
+        false => ("broken", "failed"),
+    }
 }
 
 fn title(cause: &Cause<'_>) -> (FindingKind, String) {
-    let (link_kind, state) = match is_slow(cause) {
-        true => (SlowLink, "slow"),
-        false => (BrokenLink, "broken"),
-    };
+    let link_kind = if is_slow(cause) { SlowLink } else { BrokenLink };
+    let (state, _) = condition(cause);
     match cause.scope {
         Scope::Disk(node) => (SlowDisk, format!("The disk of {} hangs", node.label)),
         Scope::Link([first, second]) => {
@@ -100,7 +109,7 @@ fn title(cause: &Cause<'_>) -> (FindingKind, String) {
         }
         Scope::Node(node) if is_slow(cause) => (
             SlowNode,
-            capitalized(&format!("{} or its network is slow", node.label)),
+            capitalized(&format!("{} or its network is {state}", node.label)),
         ),
         Scope::Node(node) => (CutOffNode, shared_title(cause, &node.label.to_string(), state)),
         Scope::Machine(name) => (BadMachine, shared_title(cause, &format!("machine {name}"), state)),
@@ -147,7 +156,7 @@ fn measurements(cause: &Cause<'_>, lasted_ms: u64) -> Vec<String> {
         .map(|link| format!("from {} to {}", link.from.label, link.to.label));
     let mut sentences = vec![format!(
         "Pings have {} for {} on {}: {}.",
-        if is_slow(cause) { "been late" } else { "failed" },
+        condition(cause).1,
         duration(lasted_ms),
         quantity(links.len(), "path"),
         listed(routes)
@@ -180,8 +189,11 @@ fn reactions(facts: &Facts, cause: &Cause<'_>, demoted: &[i32]) -> Vec<String> {
         ));
     }
     let is_up = |node: &Node<'_>| node.broker().is_some_and(|id| facts.is_up(id));
-    let needs_demotion =
-        |link: &BadLink<'_>| link.problem.state() != State::Bypassed && is_up(link.from) && is_up(link.to);
+    let needs_demotion = |link: &BadLink<'_>| {
+        !matches!(link.problem.state(), State::Bypassed | State::Flapping)
+            && is_up(link.from)
+            && is_up(link.to)
+    };
     let up = facts.brokers.values().filter(|broker| broker.is_up).count();
     let is_too_wide = !matches!(cause.scope, Scope::Link(_)) && cause.brokers().count() > up.div_ceil(3);
     if !demoted.is_empty() {

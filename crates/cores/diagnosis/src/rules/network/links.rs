@@ -137,7 +137,8 @@ impl<'a> BadLink<'a> {
         let is_of_start = |ms: u64| ms < end_ms && self.lasted_ms.saturating_add(STARTING_MS) > ms;
         let is_broken = self.problem.state() == LinkState::Silent;
         let is_recent = self.lasted_ms.saturating_sub(self.problem.lasted_ms) < RECENT_REPORT_MS;
-        let is_confirmed = is_broken && is_recent && self.lasted_ms >= MISSED_VOTER_MS;
+        let is_confirmed = self.problem.state() == LinkState::Flapping
+            || is_broken && is_recent && self.lasted_ms >= MISSED_VOTER_MS;
         [self.from, self.to].into_iter().any(|node| match node.presence {
             Presence::Started { ms_ago } => is_of_start(ms_ago),
             Presence::Answering | Presence::OnlyInQuorum if is_confirmed => false,
@@ -267,7 +268,9 @@ impl<'a> Topology<'a> {
             let is_understood = match link.problem.state() {
                 LinkState::Unknown => false,
                 LinkState::StalledDisk => link.to.broker().is_some(),
-                LinkState::Bypassed | LinkState::Slow | LinkState::Silent => link.from != link.to,
+                LinkState::Bypassed | LinkState::Slow | LinkState::Silent | LinkState::Flapping => {
+                    link.from != link.to
+                }
             };
             is_understood && !is_repeated && !link.may_be_restart()
         });
