@@ -171,7 +171,7 @@ class S3Server(http.server.ThreadingHTTPServer):
             return before
 
     def counters(self) -> collections.Counter[str]:
-        """`requests`, `requests.METHOD`, `bytes_in`, `bytes_in.FOLDER` by the innermost folder, and `bytes_out`."""
+        """`requests`, `bytes_in` and `bytes_out`. By the innermost folder, also `requests.METHOD FOLDER` and `bytes_in.FOLDER`."""
         with self.lock:
             return self.counts.copy()
 
@@ -255,11 +255,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def count(self, reply: Reply | None) -> None:
         folder = self.name.rpartition("/")[0].rpartition("/")[2]
+        action = "LIST" if "list-type" in self.query else f"{self.command} {folder}".strip()
         sent = len(reply.body) + len(reply.span) if reply and self.command != "HEAD" else 0
         received = self.content.size if self.command == "PUT" else 0
         with self.server.lock:
             self.server.counts.update({
-                "requests": 1, f"requests.{self.command}": 1, "bytes_out": sent,
+                "requests": 1, f"requests.{action}": 1, "bytes_out": sent,
                 "bytes_in": received, f"bytes_in.{folder}": received,
             })
 

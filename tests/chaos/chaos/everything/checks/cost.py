@@ -93,8 +93,8 @@ class Cost(Check):
         usage = Usage(used["bytes_in"] - used["bytes_in.manifests"], used["bytes_out"], used["requests"], used["read"])
         run.log(f"{usage} for {work}")
         for kind, text in check_usage(work, usage):
-            if kind == "uploaded":
-                text += f". By folder: { {name[9:]: size for name, size in used.items() if name.startswith('bytes_in.')} }"
+            if prefix := {"uploaded": "bytes_in.", "requests": "requests."}.get(kind):
+                text += f". In detail: { {name.removeprefix(prefix): count for name, count in used.most_common() if name.startswith(prefix)} }"
             run.violation(f"cost.{kind}", text)
         self.check_processes()
         if "backups" in run.features:
