@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use strom_settings::Settings;
+use strom_settings::{Settings, cores};
 use tokio::runtime::{Builder, Runtime};
 use tracing::{debug, warn};
 
@@ -60,5 +60,5 @@ pub(crate) fn control_runtime() -> io::Result<Runtime> {
 /// Half of the cores. The other half is for the log's threads, batch validation and disk reads. More workers only
 /// wake each other (tests/bench/OVERVIEW.md).
 fn async_workers() -> usize {
-    std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2))
+    cores().div_ceil(2)
 }

@@ -2,6 +2,7 @@
 //!
 //! `strom-config` defines the keys. See `OVERVIEW.md`.
 
+mod cores;
 mod host_port;
 mod listeners;
 mod machine_name;
@@ -10,6 +11,7 @@ mod settings;
 mod sources;
 mod text_file;
 
+pub use cores::cores;
 pub use host_port::{AddressError, HostPort};
 pub use listeners::{
     DIRECT_LISTENERS, Listener, ListenerError, Listeners, SCHEMA_REGISTRY_LISTENER, SecurityProtocol,

@@ -3,10 +3,7 @@
 //! Networks limit each TCP flow, and one task encrypts everything on a connection. So a small cluster needs several
 //! connections for each pair of nodes. A large one has enough pairs, and more connections would mostly be idle.
 
-use std::num::NonZero;
-use std::thread::available_parallelism;
-
-use strom_settings::memory_limit;
+use strom_settings::{cores, memory_limit};
 
 /// The network of even a small machine is faster than one flow.
 const PER_BROKER_MIN: usize = 4;
@@ -26,7 +23,7 @@ pub struct ConnectionBudget {
 impl Default for ConnectionBudget {
     fn default() -> Self {
         ConnectionBudget {
-            cores: available_parallelism().map_or(1, NonZero::get),
+            cores: cores(),
             memory_bytes: memory_limit(),
         }
     }

@@ -1,8 +1,5 @@
 //! Settings of a log directory and of one log, and the parameters and results of appends and reads.
 
-use std::num::NonZero;
-use std::thread::available_parallelism;
-
 use bytes::Bytes;
 use strom_types::{DirectoryIndex, LeaderEpoch, Offset, WallMs};
 
@@ -112,7 +109,7 @@ impl Default for LogDirConfig {
             wal_bytes_max: 512 << 20,
             wal_file_bytes: 16 << 20,
             wal_release_bytes_max: 128 << 20,
-            writers: available_parallelism().map_or(1, NonZero::get).min(WRITERS_MAX),
+            writers: strom_settings::cores().min(WRITERS_MAX),
             threads: true,
         }
     }

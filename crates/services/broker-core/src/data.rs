@@ -15,10 +15,10 @@ mod validation;
 mod verification;
 
 use std::sync::Arc;
-use std::thread::available_parallelism;
 
 use http::{Request, Response};
 use strom_proto::splice::{self, SplicedMethods};
+use strom_settings::cores;
 use strom_transport::Caller;
 use tokio::sync::Semaphore;
 use tonic::body::Body;
@@ -79,7 +79,7 @@ impl BrokerData {
         transactions: Arc<dyn TransactionCoordinators>,
         remote_reads: RemoteReads,
     ) -> Self {
-        let cores = available_parallelism().map_or(1, |cores| cores.get());
+        let cores = cores();
         let memory = MemoryBudget::new(partitions.config().request_bytes_max);
         let context = DataContext {
             partitions,

@@ -2,13 +2,12 @@
 //! others.
 
 use std::future::{Future, poll_fn};
-use std::num::NonZero;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
-use std::thread::available_parallelism;
 
 use futures::poll;
+use strom_settings::cores;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
 
@@ -17,8 +16,7 @@ pub(crate) struct HandshakePermits(Arc<Semaphore>);
 
 impl Default for HandshakePermits {
     fn default() -> Self {
-        let processors = available_parallelism().map_or(1, NonZero::get);
-        HandshakePermits(Arc::new(Semaphore::new(processors.div_ceil(2))))
+        HandshakePermits(Arc::new(Semaphore::new(cores().div_ceil(2))))
     }
 }
 

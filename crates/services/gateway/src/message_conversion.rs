@@ -1,10 +1,9 @@
 //! Converts records between formats for old clients. This can take seconds, so it runs on blocking threads.
 
-use std::num::NonZero;
 use std::sync::Arc;
-use std::thread::available_parallelism;
 
 use bytes::Bytes;
+use strom_settings::cores;
 use strom_types::ErrorCode;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
@@ -25,8 +24,7 @@ pub(crate) struct MessageConversion {
 
 impl Default for MessageConversion {
     fn default() -> Self {
-        let processors = available_parallelism().map_or(1, NonZero::get);
-        MessageConversion::new(processors.div_ceil(2))
+        MessageConversion::new(cores().div_ceil(2))
     }
 }
 

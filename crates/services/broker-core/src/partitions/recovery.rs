@@ -1,7 +1,6 @@
 //! Recovers logs after a crash. The end of each log is checked when it is opened, so several are opened in parallel
 //! before the partitions are created.
 
-use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -9,6 +8,7 @@ use std::thread;
 use strom_config::Effective;
 use strom_log::LogDir;
 use strom_metadata::Image;
+use strom_settings::cores;
 use strom_types::TopicIdPartition;
 
 use super::Partitions;
@@ -31,8 +31,7 @@ impl Partitions {
         let configured = self.with_layers(image, |layers| {
             Effective::broker(layers).opt_int("num.recovery.threads.per.data.dir")
         });
-        let cores = thread::available_parallelism().map_or(1, NonZero::get);
-        let threads = threads_per_dir(configured, cores, crashed.len());
+        let threads = threads_per_dir(configured, cores(), crashed.len());
         thread::scope(|scope| {
             for dir in crashed {
                 let lies_here = |key: &&TopicIdPartition| {

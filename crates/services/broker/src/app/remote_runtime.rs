@@ -1,9 +1,8 @@
 //! The runtime for requests to the object store. Hashing and encrypting a part keeps a thread busy for tens of
 //! milliseconds, which producers and replication must not wait for.
 
-use std::num::NonZero;
-use std::thread::available_parallelism;
 
+use strom_settings::cores;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::error::BrokerError;
@@ -26,7 +25,7 @@ pub(super) struct RemoteRuntime {
 
 impl RemoteRuntime {
     pub(super) fn start() -> Result<Self, BrokerError> {
-        Self::for_cores(available_parallelism().map_or(1, NonZero::get))
+        Self::for_cores(cores())
     }
 
     /// A backlog of uploads leaves half of the cores to producers and replication.

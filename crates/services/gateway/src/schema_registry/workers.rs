@@ -10,12 +10,11 @@ mod lane;
 mod tests;
 
 use std::cell::{Cell, RefCell};
-use std::num::NonZero;
 use std::sync::Arc;
-use std::thread::available_parallelism;
 use std::time::Duration;
 
 use strom_schema_registry::MemoryEstimate;
+use strom_settings::cores;
 use thiserror::Error;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -136,8 +135,7 @@ pub(crate) struct Workers {
 
 impl Workers {
     pub(crate) fn new(memory: &MemoryBudget) -> Self {
-        let processors = available_parallelism().map_or(1, NonZero::get);
-        Workers::with_threads(processors.div_ceil(2), memory)
+        Workers::with_threads(cores().div_ceil(2), memory)
     }
 
     fn with_threads(threads: usize, memory: &MemoryBudget) -> Self {

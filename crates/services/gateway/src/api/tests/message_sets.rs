@@ -1,6 +1,5 @@
 //! Produce versions 0 to 2 and Fetch versions 0 to 3, which use message sets.
 
-use std::thread::available_parallelism;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use strom_records::{
     MarkerKind, NewRecord, patch_in_place,
 };
 use strom_security::Principal;
+use strom_settings::cores;
 use strom_types::{ErrorCode, LeaderEpoch, ProducerEpoch, ProducerId};
 use tokio::time::{Instant, timeout};
 
@@ -93,7 +93,7 @@ async fn message_sets_that_cannot_be_written_are_not_converted() {
     let cluster = guarded(Vec::new()).await;
     // Other requests have all permits, so a conversion would wait.
     let mut others = Vec::new();
-    for _ in 0..available_parallelism().unwrap().get().div_ceil(2) {
+    for _ in 0..cores().div_ceil(2) {
         let mut other = cluster
             .gateway
             .message_conversion()

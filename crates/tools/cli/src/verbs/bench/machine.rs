@@ -3,6 +3,7 @@
 use std::fs;
 
 use serde::Serialize;
+use strom_settings::cores;
 
 /// Properties of the machine that affect a result.
 #[derive(Clone, Debug, Serialize)]
@@ -27,7 +28,7 @@ impl Machine {
             arch: std::env::consts::ARCH,
             kernel: read("/proc/sys/kernel/osrelease").map(|text| text.trim().to_owned()),
             cpu: read("/proc/cpuinfo").and_then(|text| field(&text, "model name")),
-            cpus: std::thread::available_parallelism().map_or(1, usize::from),
+            cpus: cores(),
             memory_bytes: read("/proc/meminfo").and_then(|text| memory_bytes(&text)),
             load_1m: read("/proc/loadavg").and_then(|text| text.split(' ').next()?.parse().ok()),
             debug_build: cfg!(debug_assertions),

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use rustix::fs::statvfs;
 use serde_json::{Value, json};
+use strom_settings::cores;
 
 use crate::local_node::LocalNode;
 use crate::output::human_bytes;
@@ -48,8 +49,7 @@ pub(super) fn facts(node: Option<&LocalNode>) -> String {
         // Writing to a string does not fail.
         let _ = writeln!(text, "== {title}\n{body}\n");
     };
-    let cores = std::thread::available_parallelism().map_or(0, usize::from);
-    section("processors", &cores.to_string());
+    section("processors", &cores().to_string());
     for path in FACTS {
         if let Some(body) = read(Path::new(path)) {
             section(path, &body);
