@@ -71,9 +71,15 @@ impl DiskReads {
 
     pub(crate) fn of_stream(&self) -> StreamDiskReads {
         StreamDiskReads {
-            broker: self.permits.clone(),
-            remote: self.remote.clone(),
+            broker: self.clone(),
             own: ReadPermits::new(STREAM_RECENT_READS_MAX, STREAM_COLD_READS_MAX),
+        }
+    }
+
+    async fn acquire(&self, class: ReadClass, is_remote: bool) -> Option<OwnedSemaphorePermit> {
+        match is_remote {
+            true => self.remote.clone().acquire_owned().await.ok(),
+            false => self.permits.acquire(class).await,
         }
     }
 }
@@ -81,8 +87,7 @@ impl DiskReads {
 /// The limits for one stream. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct StreamDiskReads {
-    broker: ReadPermits,
-    remote: Arc<Semaphore>,
+    broker: DiskReads,
     own: ReadPermits,
 }
 
@@ -99,10 +104,7 @@ impl StreamDiskReads {
     ) -> (T, ReplyReservation, Option<OwnedSemaphorePermit>) {
         let own = self.own.acquire(class).await;
         // Before the memory, which queued cold reads would otherwise use up.
-        let _broker = match remote.may_wait() {
-            true => self.remote.clone().acquire_owned().await.ok(),
-            false => self.broker.acquire(class).await,
-        };
+        let _broker = self.broker.acquire(class, remote.may_wait()).await;
         let reservation = reservation.await;
         let bytes = reservation.bytes;
         let remote = remote.read(bytes).await;
@@ -116,6 +118,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::sync::mpsc;
 
+    use futures::FutureExt;
     use strom_locks::Mutex;
     use tokio::task::JoinSet;
 
@@ -168,6 +171,7 @@ mod tests {
         let (stream, memory) = (DiskReads::new(2).of_stream(), MemoryBudget::new(1 << 30));
         let _of_broker = stream
             .broker
+            .permits
             .cold
             .try_acquire_many(u32::try_from(COLD_READS_MAX).unwrap())
             .unwrap();
@@ -190,6 +194,19 @@ mod tests {
         drop(of_stream);
         assert!(futures::poll!(&mut cold).is_pending());
         assert_eq!(memory.used_by_replies(), 0, "a queued read holds no memory");
+    }
+
+    #[test]
+    fn reads_from_the_object_store_and_from_the_disk_do_not_wait_for_each_other() {
+        for is_remote in [true, false] {
+            let reads = DiskReads::new(2);
+            let permit = |is_remote| reads.acquire(ReadClass::Cold, is_remote).now_or_never().flatten();
+            let running = Vec::from_iter(std::iter::from_fn(|| permit(is_remote)));
+            assert_eq!(running.len(), COLD_READS_MAX);
+            assert!(permit(!is_remote).is_some());
+            drop(running);
+            assert!(permit(is_remote).is_some());
+        }
     }
 
     #[test]
