@@ -1,5 +1,6 @@
-//! Back pressure from the disks: appends wait while too many bytes are queued for one disk.
+//! Back pressure from the disks: appends wait while too many bytes are queued for their disk.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,9 +33,14 @@ impl AppendBackpressure {
         }
     }
 
-    /// Waits while too many bytes are queued.
-    pub async fn wait(&self) {
-        while self.dirs.all().iter().any(|dir| self.is_awaited(dir)) {
+    /// Waits while too many bytes are queued for a log directory that the caller `appends_to`. That function is called
+    /// only for such directories.
+    pub async fn wait(&self, appends_to: impl Fn(&Path) -> bool) {
+        let dirs = self.dirs.all();
+        while dirs
+            .iter()
+            .any(|dir| self.is_awaited(dir) && appends_to(dir.path()))
+        {
             let _ = timeout(CHECK_EVERY, self.freed.notified()).await;
         }
     }

@@ -20,6 +20,7 @@ mod testing;
 mod trash;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -106,6 +107,11 @@ impl Partitions {
 
     pub fn get(&self, key: TopicIdPartition) -> Option<Arc<Partition>> {
         self.hosted.read().get(&key).cloned()
+    }
+
+    pub(crate) fn is_hosted_in(&self, key: TopicIdPartition, dir: &Path) -> bool {
+        self.get(key)
+            .is_some_and(|partition| partition.log().data_dir() == dir)
     }
 
     /// Calls `visit` for every partition, in no particular order.

@@ -165,7 +165,7 @@ impl LogFilling {
             new = new.and_then(|read| batches_from(&read, self.log.log_end_offset()));
         }
         let Some(read) = new else { return Ok(()) };
-        self.backpressure.wait().await;
+        self.backpressure.wait(|dir| dir == self.log.data_dir()).await;
         self.append(read).await
     }
 

@@ -2,6 +2,7 @@
 //! when they are acknowledged.
 
 use std::collections::VecDeque;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use super::sequence_gate::FailedSequences;
 use super::validation::BatchValidation;
 use super::verification::TransactionVerification;
 use crate::partition::{Ack, Partition, PartitionJoin, ProduceError, ProduceOptions};
+use crate::partitions::Partitions;
 
 /// Interval of the check for requests that have timed out.
 const TIMEOUT_CHECK: Duration = Duration::from_millis(100);
@@ -76,7 +78,8 @@ pub(super) async fn serve(
             }
             request = requests.next(), if !ended && stream.validation.has_room() => match request {
                 Some(Ok(request)) => {
-                    stream.context.backpressure.wait().await;
+                    let context = &stream.context;
+                    context.backpressure.wait(|dir| appends_to(&request.head, &context.partitions, dir)).await;
                     // If the stream was fenced during the wait, batches of the sender's next stream may already be
                     // appended.
                     if fence.is_triggered() {
@@ -256,6 +259,12 @@ impl ProduceStream {
             !expired
         });
     }
+}
+
+fn appends_to(head: &ProduceHead, partitions: &Partitions, dir: &Path) -> bool {
+    let parts = head.partitions.iter();
+    let mut keys = parts.filter_map(|part| topic_id_partition(&part.topic_id, part.partition).ok());
+    keys.any(|key| partitions.is_hosted_in(key, dir))
 }
 
 fn transaction_of(head: &ProduceHead) -> Option<TransactionJoin> {

@@ -23,7 +23,7 @@ use super::throttle::FollowerThrottle;
 use super::wire::{self, MalformedMessage};
 use super::{FOLLOWER_QUEUE_BYTES, LEADER_MESSAGE_BYTES_MAX, PATH, ReplicationParts, WINDOW_BYTES};
 use crate::fetch_outbox::{FetchUpdate, FetcherId};
-use leader_message::LeaderMessage;
+use leader_message::{LeaderMessage, appends_to};
 
 mod leader_message;
 
@@ -236,9 +236,11 @@ impl Session<'_> {
             });
         }
         let (bytes, sent_bytes) = (wire::window_bytes(&message), message.head.sent_bytes);
-        if !message.payload.is_empty() {
-            self.parts.backpressure.wait().await;
-        }
+        let parts = self.parts;
+        parts
+            .backpressure
+            .wait(|dir| appends_to(&message.head, &parts.partitions, dir))
+            .await;
         let (message, leader) = (
             LeaderMessage::new(message, &self.parts.partitions)?,
             self.id.leader,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::poll;
 use strom_log::{FaultStorage, LogDir, LogDirConfig, LogDirs, Mutation, Storage};
 use strom_metadata::Image;
 use strom_proto::v1::{self, metadata_record::Record};
@@ -19,6 +20,7 @@ use tokio::sync::Notify;
 
 use super::super::Partitions;
 use super::super::testing::{append, append_in, apply_image};
+use crate::append_backpressure::AppendBackpressure;
 use crate::broker_context::BrokerContext;
 use crate::config::BrokerConfig;
 use crate::log_events::LogEvents;
@@ -169,6 +171,19 @@ fn used_disks() -> [FaultStorage; 2] {
     assert_eq!(life.location(0), Some((path(0), 1)));
     assert_eq!(life.location(1), Some((path(1), 1)));
     disks.map(|disk| disk.after_kill())
+}
+
+#[tokio::test]
+async fn a_full_write_queue_holds_back_only_the_appends_to_its_directory() {
+    let disks = [FaultStorage::default(), FaultStorage::default()];
+    let mut broker = RunningBroker::begin([Some(&disks[0]), Some(&disks[1])], 10);
+    broker.apply_image(image(10, &[0, 1]));
+    broker.append(0);
+    let backpressure = AppendBackpressure::new(broker.dirs.clone(), Arc::default(), 1);
+    let partitions = &broker.partitions;
+    let wait = |index| Box::pin(backpressure.wait(move |dir| partitions.is_hosted_in(key(index), dir)));
+    assert!(poll!(wait(0)).is_pending());
+    assert!(poll!(wait(1)).is_ready());
 }
 
 #[test]

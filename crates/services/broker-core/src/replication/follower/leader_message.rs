@@ -1,5 +1,6 @@
 //! Handles a leader's message: checks its records and passes them to their partitions.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -98,6 +99,13 @@ impl LeaderMessage {
             Err(MalformedMessage("payload"))
         }
     }
+}
+
+/// Whether the message has records for a log in `dir`.
+pub(super) fn appends_to(head: &LeaderHead, partitions: &Partitions, dir: &Path) -> bool {
+    let parts = head.partitions.iter().filter(|part| part.length > 0);
+    let mut keys = parts.filter_map(|part| wire::key(&part.topic_id, part.partition).ok());
+    keys.any(|key| partitions.is_hosted_in(key, dir))
 }
 
 fn records(payload: &mut Payload, length: u32) -> Result<Bytes, MalformedMessage> {
