@@ -59,14 +59,15 @@ struct PublishedMetadata {
 
 struct RecentEntry {
     index: MetadataOffset,
-    batch: Arc<v1::MetadataBatch>,
-    bytes: usize,
+    /// Encoded. Decoded records take many times the bytes that the limit counts.
+    batch: Arc<[u8]>,
 }
 
 /// The updates after an index.
 pub enum UpdatesSince {
     Nothing,
-    Entries(Vec<(MetadataOffset, Arc<v1::MetadataBatch>)>),
+    /// Encoded batches.
+    Entries(Vec<(MetadataOffset, Arc<[u8]>)>),
     /// The entries are no longer kept. The watcher starts again from this image.
     Snapshot(Box<Image>),
 }
@@ -111,12 +112,13 @@ impl MetadataLog {
     pub fn messages<'a>(&self, updates: &'a UpdatesSince) -> Updates<'a> {
         match updates {
             UpdatesSince::Nothing => Box::new(std::iter::empty()),
-            UpdatesSince::Entries(entries) => Box::new(entries.iter().map(|(index, batch)| {
+            UpdatesSince::Entries(entries) => Box::new(entries.iter().map_while(|(index, batch)| {
                 let delta = v1::MetadataDelta {
                     index: index.get(),
-                    batch: Some(batch.as_ref().clone()),
+                    // It has been decoded before, when it was applied.
+                    batch: Some(v1::MetadataBatch::decode(&**batch).ok()?),
                 };
-                (*index, Update::Delta(delta))
+                Some((*index, Update::Delta(delta)))
             })),
             UpdatesSince::Snapshot(image) => {
                 let mut chunks = chunks(image, self.shared.limits.chunk_bytes).peekable();
@@ -135,16 +137,12 @@ impl MetadataLog {
         }
     }
 
-    fn publish(&self, image: Image, batch: v1::MetadataBatch, bytes: usize) {
+    fn publish(&self, image: Image, batch: Arc<[u8]>) {
         let index = image.index;
         let mut published = self.shared.published.lock();
         published.image = image;
-        published.recent_bytes += bytes;
-        published.recent.push_back(RecentEntry {
-            index,
-            batch: Arc::new(batch),
-            bytes,
-        });
+        published.recent_bytes += batch.len();
+        published.recent.push_back(RecentEntry { index, batch });
         let limits = &self.shared.limits;
         while published.recent.len() > limits.recent_entries_max
             || published.recent_bytes > limits.recent_bytes_max
@@ -152,7 +150,7 @@ impl MetadataLog {
             let Some(oldest) = published.recent.pop_front() else {
                 break;
             };
-            published.recent_bytes = published.recent_bytes.saturating_sub(oldest.bytes);
+            published.recent_bytes = published.recent_bytes.saturating_sub(oldest.batch.len());
             published.floor = oldest.index;
         }
         drop(published);
@@ -240,7 +238,7 @@ impl StateMachine for MetadataStateMachine {
                 }
             }
         }
-        self.log.publish(self.image.clone(), batch, data.len());
+        self.log.publish(self.image.clone(), data.into());
         Ok(())
     }
 

@@ -62,6 +62,34 @@ fn watchers_get_recent_entries_or_a_snapshot() {
 }
 
 #[test]
+fn recent_entries_take_only_the_bytes_that_their_limit_counts() {
+    let limits = LogLimits {
+        recent_bytes_max: 2 * batch("1").len(),
+        ..LogLimits::default()
+    };
+    let (mut machine, log) = MetadataStateMachine::new(limits);
+    for index in 1..=4 {
+        machine.apply(index, &batch(&index.to_string())).unwrap();
+    }
+    let kept: usize = log
+        .shared
+        .published
+        .lock()
+        .recent
+        .iter()
+        .map(|entry| size_of_val(&*entry.batch))
+        .sum();
+    assert_eq!(kept, limits.recent_bytes_max);
+    assert_eq!(kind(&log, 1), "snapshot 4");
+    let updates = log.updates_since(MetadataOffset(2), 3);
+    let sent = log.messages(&updates).map(|(_, update)| match update {
+        Update::Delta(delta) => delta.batch.unwrap().encode_to_vec(),
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(sent.collect::<Vec<_>>(), [batch("3"), batch("4")]);
+}
+
+#[test]
 fn a_snapshot_is_sent_in_chunks_and_the_last_is_marked() {
     let limits = LogLimits {
         chunk_bytes: 1,
