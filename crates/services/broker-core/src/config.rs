@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use strom_config::{BrokerLayers, ConfigMap, RemoteLimits, Scope, registry, vote_of};
+use strom_config::{BalancerConfig, BrokerLayers, ConfigMap, RemoteLimits, Scope, registry, vote_of};
 use strom_metadata::Image;
 use strom_settings::{Settings, memory_limit};
 use strom_types::datetime::parse;
@@ -52,6 +52,8 @@ pub struct BrokerConfig {
     pub recent_producers_bytes_max: usize,
     /// Memory for produce requests and fetch replies.
     pub request_bytes_max: usize,
+    /// The default of `strom.reassignment.rate`. It may grow once the disks are open.
+    pub default_reassignment_rate: u64,
     /// `replica.lag.time.max.ms`.
     pub replica_lag_time_max: Duration,
     /// `replica.high.watermark.checkpoint.interval.ms`.
@@ -93,6 +95,7 @@ impl BrokerConfig {
             page_cache_bytes_max: memory_limit() / 4 / shares as u64,
             recent_producers_bytes_max: buffer_bytes(memory_limit() / 64, MIB, u64::MAX) / shares,
             request_bytes_max: buffer_bytes(memory_limit() / 8, 32 * MIB, 1024 * MIB),
+            default_reassignment_rate: BalancerConfig::DEFAULT_RATE_MIN,
             replica_lag_time_max: settings
                 .millis("replica.lag.time.max.ms")
                 .unwrap_or(Duration::from_secs(10)),

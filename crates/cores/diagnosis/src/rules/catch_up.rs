@@ -15,7 +15,7 @@ use crate::finding::{Finding, Subject};
 use crate::text::{duration, listed, listed_partitions, quoted};
 
 const STALL_MS_MIN: u64 = 20_000;
-/// The default of `strom.reassignment.rate`.
+/// The lowest default of `strom.reassignment.rate`.
 const USUAL_RATE: u64 = 50 << 20;
 const REASSIGNMENT_RATE: &str = "strom.reassignment.rate";
 

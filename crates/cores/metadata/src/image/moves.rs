@@ -1,6 +1,6 @@
 //! The drains and the rebalance that operators have requested, and the pace of reassignments.
 
-use strom_config::BalancerConfig;
+use strom_config::{BalancerConfig, BalancerMode};
 use strom_proto::v1;
 use strom_proto::v1::metadata_record::Record;
 
@@ -15,11 +15,11 @@ impl Image {
         self.moves.is_rebalancing || !self.moves.draining.is_empty()
     }
 
-    /// Bytes per second for the reassignments of a broker with this configuration. `None` = unlimited.
-    pub fn reassignment_rate(&self, config: &BalancerConfig) -> Option<u64> {
+    /// Bytes per second for the reassignments of a broker with this configuration and default. `None` = unlimited.
+    pub fn reassignment_rate(&self, config: &BalancerConfig, default_rate: u64) -> Option<u64> {
         let requested = Some(self.moves.throttle).filter(|rate| *rate > 0 && !self.moves.is_stuck);
-        let default = self.moves.is_paced.then_some(BalancerConfig::DEFAULT_RATE);
-        requested.or(config.rate).or(default)
+        let is_paced = self.moves.is_paced || config.mode != BalancerMode::Off;
+        requested.or(config.rate).or(is_paced.then_some(default_rate))
     }
 
     pub(super) fn moves_record(&self) -> Option<Record> {

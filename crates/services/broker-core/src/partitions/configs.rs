@@ -104,7 +104,8 @@ impl Partitions {
         quotas.leader.set_rate(leader);
         quotas.follower.set_rate(follower);
         quotas.mirror.set_rate(mirror);
-        let rate = image.reassignment_rate(&self.with_layers(image, BalancerConfig::of));
+        let balancer = self.with_layers(image, BalancerConfig::of);
+        let rate = image.reassignment_rate(&balancer, self.config.default_reassignment_rate);
         let rate = rate.and_then(|rate| i64::try_from(rate).ok()).unwrap_or(i64::MAX);
         quotas.reassignment_out.set_rate(rate);
         quotas.reassignment_in.set_rate(rate);

@@ -21,15 +21,18 @@ use strom_broker_core::replication::{self, Replication};
 use strom_broker_core::share::{ShareGroupParts, ShareGroups, ShareMetrics};
 use strom_broker_core::transactions::{self, Cluster, RemoteCoordinators, TransactionMetrics};
 use strom_broker_mirrors::BrokerMirrors;
+use strom_config::BalancerConfig;
 use strom_grpc_client::{MetadataWatcher, Peers};
 use strom_log::{LogDirConfig, LogDirs};
 use strom_object_store::{Access, ObjectStore};
+use strom_settings::{cores, memory_limit};
 use strom_tasks::Shutdown;
 use strom_types::BrokerEpoch;
 use tokio::sync::{Notify, mpsc};
 
 use super::remote_runtime::{RemoteRuntime, parallel_part_bytes};
 use super::{App, COMPONENT, Environment};
+use crate::disk_space::DiskSpace;
 use crate::error::BrokerError;
 use crate::exposition;
 use crate::lifecycle::register;
@@ -59,7 +62,7 @@ impl App {
     /// Opens the data directories and registers with the controllers, retrying until they are reachable. `shutdown`
     /// is triggered when the last directory fails.
     pub async fn build(
-        config: BrokerConfig,
+        mut config: BrokerConfig,
         environment: Environment,
         shutdown: Shutdown,
     ) -> Result<Self, BrokerError> {
@@ -72,6 +75,7 @@ impl App {
         let dirs = LogDirs::open(&config.data_dirs, &log_dir_config(&config), |dir| {
             events.listener(dir)
         })?;
+        config.default_reassignment_rate = default_reassignment_rate(&dirs);
         let (config, dirs, clock) = (Arc::new(config), Arc::new(dirs), environment.clock.clone());
         let recovery = environment
             .recovery
@@ -242,7 +246,7 @@ fn open_object_store(config: &BrokerConfig) -> Result<Option<ObjectStore>, Broke
     }
     let options = settings.list("strom.object.store.options");
     let notes = config.data_dirs.iter().map(|dir| dir.join(FOLDER_MARKER_NOTE));
-    let part_bytes = parallel_part_bytes(strom_settings::memory_limit());
+    let part_bytes = parallel_part_bytes(memory_limit());
     let store = ObjectStore::open(&url, &options)?.with_parallel_parts(part_bytes);
     store.set_access(Access::Undecided);
     Ok(Some(store.with_folder_marker(notes.collect())))
@@ -280,6 +284,12 @@ fn coordinator_metrics(environment: &Environment) -> (GroupMetrics, TransactionM
         transactions.register(registry);
     });
     (groups, transactions)
+}
+
+fn default_reassignment_rate(dirs: &LogDirs) -> u64 {
+    let disks = dirs.online().filter_map(|dir| DiskSpace::of(dir));
+    let smallest = disks.map(|disk| disk.total_bytes.unsigned_abs()).min();
+    BalancerConfig::default_rate(cores(), memory_limit(), smallest.unwrap_or(0))
 }
 
 fn log_dir_config(config: &BrokerConfig) -> LogDirConfig {

@@ -33,7 +33,8 @@ pub(crate) async fn report_load(broker: Broker, stop: Shutdown) {
             let config = broker.partitions().with_layers(&image, BalancerConfig::of);
             let is_on = config.mode != BalancerMode::Off && image.feature_level() >= BALANCER_LEVEL;
             let is_wanted = is_on || image.moves().is_paced || image.has_move_requests();
-            let (rate, reported) = (image.reassignment_rate(&config), occasion(&image));
+            let rate = image.reassignment_rate(&config, broker.config().default_reassignment_rate);
+            let reported = occasion(&image);
             drop(image);
             let pause = match is_wanted && !send(&broker, rate).await {
                 true => config.interval.min(RETRY_PAUSE),

@@ -31,7 +31,22 @@ fn request(cluster: &mut Cluster, brokers: &[i32], cancel: bool) {
 /// The rate of a broker that has read a snapshot, and has no key of the balancer in its file.
 fn rate(cluster: &Cluster) -> Option<u64> {
     let image = Image::from_records(cluster.world.image.index, cluster.world.image.to_records()).unwrap();
-    image.reassignment_rate(&balancer_config(&image, &ConfigMap::new()))
+    image.reassignment_rate(&balancer_config(&image, &ConfigMap::new()), RATE)
+}
+
+#[test]
+fn the_default_rate_applies_while_the_balancer_is_on_unless_a_rate_is_set() {
+    let image = Image::empty();
+    let rate = |mode: &str, set: Option<u64>| {
+        let mut config = balancer_config(
+            &image,
+            &[("strom.balancer.mode".to_owned(), mode.to_owned())].into(),
+        );
+        config.rate = set;
+        image.reassignment_rate(&config, 400)
+    };
+    assert_eq!([rate("off", None), rate("repair", None)], [None, Some(400)]);
+    assert_eq!([rate("off", Some(7)), rate("full", Some(7))], [Some(7); 2]);
 }
 
 #[test]
