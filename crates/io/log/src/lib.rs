@@ -56,7 +56,7 @@ pub use log::{
     LogLayout, LogListener, LogRepair, LogSegments, Mutation, RecordHold, TieredLog, snapshot_stable_offset,
 };
 pub use neighbours::first_neighbour;
-pub use producers::{AbortedTransaction, NewTransaction, ProducerError, ProducerState};
+pub use producers::{AbortedTransaction, NewTransaction, PRODUCER_BYTES, ProducerError, ProducerState};
 pub use retention::Retention;
 #[cfg(any(test, feature = "fault-storage"))]
 pub use storage::FaultStorage;

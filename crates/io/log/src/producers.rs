@@ -26,6 +26,8 @@ pub(crate) const BATCHES_MAX: usize = 5;
 /// Number of producers remembered per log. Above it, the producers that have been idle for longest are forgotten, an
 /// eighth of them at a time. So clients that use a new id for each batch cannot fill the memory.
 const PRODUCERS_MAX: usize = 100_000;
+/// Memory for one producer in a state that shares nothing with other states.
+pub const PRODUCER_BYTES: usize = 368;
 
 /// What is remembered of a batch to detect duplicates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -8,6 +8,7 @@ mod health;
 mod load_reports;
 mod metadata;
 mod partition_events;
+mod producer_memory;
 mod retention;
 mod scrub;
 mod status_reports;

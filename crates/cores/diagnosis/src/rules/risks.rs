@@ -9,8 +9,8 @@ use strom_types::quantity;
 
 use crate::facts::Facts;
 use crate::finding::FindingKind::{
-    DamagedBackup, FillingDisk, KeptLogs, MissingProducerState, SchemaIdConflict, SharedFileSystem,
-    UnpinnedRestore,
+    DamagedBackup, FillingDisk, KeptLogs, MissingProducerState, ResourceLimit, SchemaIdConflict,
+    SharedFileSystem, UnpinnedRestore,
 };
 use crate::finding::Severity::{Notice, Warning};
 use crate::finding::{Finding, Subject};
@@ -21,6 +21,7 @@ const EVIDENCE_MAX: usize = 5;
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     add_of_brokers(facts, findings);
     findings.extend(schema_id_conflict(facts));
+    findings.extend(producer_memory(facts));
 }
 
 fn add_of_brokers(facts: &Facts, findings: &mut Vec<Finding>) {
@@ -90,6 +91,17 @@ fn add_of_brokers(facts: &Facts, findings: &mut Vec<Finding>) {
              can take the log directory offline.",
         );
     }
+}
+
+fn producer_memory(facts: &Facts) -> Option<Finding> {
+    let cause = "Brokers use much of their memory to remember idempotent producers";
+    let mut finding = Finding::new(Warning, ResourceLimit, Subject::Cluster, cause).advice(
+        "Find the applications that keep creating producers, and let them reuse one. Until then, add memory or lower \
+         producer.id.expiration.ms. Keep it above the producers' delivery.timeout.ms, or a retry can repeat records.",
+    );
+    finding.age_ms = facts.problem_age_ms(None, |one| one.kind() == Kind::ProducerMemory);
+    finding.evidence = evidence(facts, Kind::ProducerMemory);
+    (!finding.evidence.is_empty()).then_some(finding)
 }
 
 fn schema_id_conflict(facts: &Facts) -> Option<Finding> {

@@ -34,6 +34,11 @@ fn brokers_with_the_same_risk_share_a_finding() {
 }
 
 #[test]
+fn too_many_producers_are_a_resource_limit() {
+    assert_finds(&reported(Kind::ProducerMemory), FindingKind::ResourceLimit);
+}
+
+#[test]
 fn a_missing_pin_matters_only_during_the_restore() {
     let mut facts = reported(Kind::UnpinnedRestore);
     assert!(diagnose(&facts).is_empty());

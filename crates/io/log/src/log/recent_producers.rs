@@ -117,8 +117,8 @@ impl LogState {
 
 #[cfg(test)]
 mod tests {
-    use super::super::shared::producer_budget::PRODUCER_BYTES;
     use super::*;
+    use crate::producers::PRODUCER_BYTES;
 
     fn filled(budget: &Arc<ProducerBudget>) -> RecentProducers {
         let mut recent = RecentProducers::default();

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::producer_memory::follow_producer_memory;
 use crate::disk_space::DiskSpace;
 
 /// The limit of the alert StromFsyncSlow.
@@ -78,6 +79,7 @@ pub(crate) async fn report_status(
     tokio::select! {
         () = reporter.run(status, shutdown) => {}
         never = follow_free_space(&broker) => match never {},
+        never = follow_producer_memory(&broker) => match never {},
         never = sample_follower_lags(&broker, &lags) => match never {},
     }
 }

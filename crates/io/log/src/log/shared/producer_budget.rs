@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Memory for one producer in a state that shares nothing with other states.
-pub(crate) const PRODUCER_BYTES: usize = 368;
+use crate::producers::PRODUCER_BYTES;
 
 #[derive(Debug)]
 pub(crate) struct ProducerBudget {
