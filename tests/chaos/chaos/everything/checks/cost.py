@@ -37,6 +37,8 @@ class Work:
     copies: float = 0
     copied_bytes: float = 0
     cleanups: float = 0
+    # Increments from before. The cleanup reads each once, and an open transaction can have kept them for a long time.
+    earlier_increments: int = 0
 
 
 @dataclasses.dataclass
@@ -56,7 +58,7 @@ def check_usage(work: Work, usage: Usage) -> Iterator[Anomaly]:
     limits = {
         "uploaded": (usage.uploaded_bytes, stored_bytes + 400 * objects + 64 * KIB),
         "downloaded": (usage.downloaded_bytes, 2 * (stored_bytes + work.delivered_bytes) + MIB * (1 + work.cleanups)),
-        "requests": (usage.requests, 4 * work.segments + 3 * objects + 50 * work.cleanups + 200),
+        "requests": (usage.requests, 4 * work.segments + 3 * objects + 50 * work.cleanups + work.earlier_increments + 200),
         "read": (usage.read_bytes, read_bytes + MIB * (2 + work.seconds / 4)),
     }
     for kind, (used, limit) in limits.items():
@@ -78,6 +80,11 @@ class Cost(Check):
     def steady_begins(self) -> None:
         self.began, self.before, self.delivered = time.time(), self.counters(), self.run.ledger.delivered_bytes
         self.memory = self.memory_by_node()
+        self.earlier_increments = self.objects_by_folder()["increments"] if "backups" in self.run.features else 0
+
+    def objects_by_folder(self) -> collections.Counter[str]:
+        names = self.run.store.objects(BUCKET)
+        return collections.Counter(name.split("/")[-2] for name in names if name.startswith(f"{self.run.prefixes[-1]}/"))
 
     def counters(self) -> collections.Counter[str]:
         counters = self.run.store.counters()
@@ -120,6 +127,7 @@ class Cost(Check):
             return work
         work.restore_points = 1 + seconds / run.seconds("strom.backup.interval.ms")
         work.cleanups = 1 + seconds / run.seconds("strom.internal.backup.cleanup.interval.ms")
+        work.earlier_increments = self.earlier_increments
         rounds = 2 + seconds // run.seconds("strom.internal.backup.copy.interval.ms")
         work.copies = rounds * (3 + sum(topic.partitions for topic in compacted))
         work.copied_bytes = rounds * size
@@ -153,13 +161,11 @@ class Cost(Check):
 
     def check_stored_objects(self) -> None:
         """Objects other than segments belong to restore points, so their number stops growing when those expire."""
-        run = self.run
-        names = [name for name in run.store.objects(BUCKET) if name.startswith(f"{run.prefixes[-1]}/")]
-        run.figures["objects"] = len(names)
+        run, counts = self.run, self.objects_by_folder()
+        run.figures["objects"] = counts.total()
         age_s = time.time() - min((topic.exists.start for topic in run.ledger.topics), default=self.began) + 5
         periods = ["strom.backup.retention.ms", "strom.internal.backup.expiry.delay.ms", "strom.internal.backup.copy.interval.ms"]
         work = self.work(time.time() - min(age_s, 2 * sum(map(run.seconds, periods)) + 30))
-        counts = collections.Counter(name.split("/")[-2] for name in names)
         limit = 8 * work.restore_points + 3 * work.copies + 10 * len(run.retry("metadata", run.client.placements)) + 100
-        if len(names) - counts["segments"] > limit:
+        if counts.total() - counts["segments"] > limit:
             run.violation("cost.objects", f"more than {limit:.0f} objects besides the segments: {dict(counts)}")
