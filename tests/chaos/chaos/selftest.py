@@ -1,6 +1,6 @@
 """Tests the checkers: for each anomaly there is a history that must fail, and a similar one that must pass."""
 
-from chaos import restore_selftest, txn_selftest
+from chaos import growth, restore_selftest, txn_selftest
 from chaos.checker import check
 from chaos.everything import diagnosis_selftest
 from chaos.everything import selftest as everything_selftest
@@ -53,6 +53,7 @@ def run():
     everything_selftest.check_shrinking()
     everything_selftest.check_refusals()
     diagnosis_selftest.check_waits()
+    growth.check_examples()
     for run_checker, (anomaly, bad, good) in both:
         verdict = run_checker(bad)
         assert anomaly in verdict["counts"], f"{anomaly} was not detected: {verdict}"

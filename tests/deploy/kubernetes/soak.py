@@ -13,21 +13,20 @@ import json
 import pathlib
 import random
 import socket
-import statistics
 import tempfile
 import time
 
 from security import NAMESPACE, PORT, RELEASE, TOPIC, kubectl, output, staying_pods, strom
 from volumes import WAIT_MAX, wait_for
 
+from chaos import growth
 from harness import s3
 
 RECORDS_PER_SECOND, RECORD_BYTES = 200, 1000
 # Between the recovery from one deletion and the next.
 PAUSE = 20
 LEVELS = (8, 9)
-# How much the last third of the samples may exceed the second third: a ratio, and an amount on top of it.
-GROWTH_MAX = {"MiB": (1.1, 8), "open files": (1, 5)}
+TOLERANCES = {"MiB": growth.MEMORY_MIB, "open files": growth.OPEN_FILES}
 
 
 def feature_level() -> int:
@@ -190,11 +189,9 @@ class Soak:
         assert self.samples
         growing = []
         for (pod, what), samples in self.samples.items():
-            third = len(samples) // 3
-            first, second, last = (statistics.median(part) for part in (samples[:third], samples[third:-third], samples[-third:]))
-            print(f"kubernetes: {pod}: {first:.0f}, {second:.0f} and {last:.0f} {what} in the three thirds", flush=True)
-            ratio, amount = GROWTH_MAX[what]
-            if last > second * ratio + amount:
+            course = ", ".join(f"{median:.1f}" for median in growth.medians(samples, growth.PERIODS))
+            print(f"kubernetes: {pod}: {course} {what}", flush=True)
+            if growth.keeps_growing(samples, TOLERANCES[what]):
                 growing.append((pod, what))
         assert not growing, growing
 
