@@ -1,7 +1,6 @@
 //! The runtime for requests to the object store. Hashing and encrypting a part keeps a thread busy for tens of
 //! milliseconds, which producers and replication must not wait for.
 
-
 use strom_settings::cores;
 use tokio::runtime::{Builder, Handle, Runtime};
 
