@@ -8,7 +8,7 @@ pub(super) fn explanation(error: ErrorCode) -> Option<(&'static str, &'static st
     Some((reason, advice))
 }
 
-/// The explanation for deletions that time out in a cluster with backups.
+/// The explanation for deletions that are late or time out in a cluster with backups.
 pub(super) const PENDING_DELETION: (&str, &str) = (
     "deletions wait for a restore point",
     "Repeat the request with a timeout above strom.backup.interval.ms. A topic is deleted without that, as soon as its \

@@ -38,12 +38,12 @@ pub(super) fn intended_causes(facts: &Facts) -> impl Iterator<Item = Finding> {
     facts.mirrors.iter().flat_map(waiting_groups)
 }
 
-/// Whether a deletion has timed out, because the backup must have the records first.
+/// Whether a deletion is late or has timed out, because the backup must have the records first.
 pub(super) fn waits_for_restore_point(facts: &Facts, problem: &ClientProblem) -> bool {
     let has_backups =
         facts.nodes.restore_point_age_ms.is_some() || facts.nodes.restore_point_obstacle.is_some();
     has_backups
-        && error_of(problem) == Some(ErrorCode::RequestTimedOut)
+        && matches!(error_of(problem), None | Some(ErrorCode::RequestTimedOut))
         && ["DeleteTopics", "DeleteRecords"].contains(&problem.operation.as_str())
 }
 
