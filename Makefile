@@ -119,7 +119,7 @@ chaos-deletions: setup-prebuilt ## Test the trash under faults, and clusters tha
 	  tests/chaos/run everything --seeds 15 --seconds 8 --moments 1 --without network --with $$feature; done; \
 	  tests/chaos/run trash mutants'
 
-drill: setup-prebuilt ## Cause 38 incidents and 3 pairs, and check the findings and their advice (about 40 minutes)
+drill: setup-prebuilt ## Cause 39 incidents and 3 pairs, and check the findings and their advice (about 40 minutes)
 	@scripts/build --profile test
 	@scripts/setup-clients --drill
 	@STROM_BIN=$(CURDIR)/target/debug/strom tests/drill/run

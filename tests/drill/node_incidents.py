@@ -47,6 +47,22 @@ def hanging_broker(bed):
 
 
 @incident
+def throttled_broker(bed):
+    node = ("broker", 1)
+
+    def throttle(application):
+        while not application.stopped.is_set():
+            bed.nodes.processes[node].send_signal(signal.SIGSTOP)
+            application.stopped.wait(1.2)
+            bed.nodes.processes[node].send_signal(signal.SIGCONT)
+            application.stopped.wait(2.8)
+
+    with bed.clients.start(throttle) as throttling:
+        repair = Action("CPU throttling", throttling.stop)
+        yield Incident("slow-node", "Broker 1 or its network is unstable", repair, bed.wait_until_works, broker(node))
+
+
+@incident
 def hanging_gateway(bed):
     node = ("gateway", 0)
     bed.nodes.processes[node].send_signal(signal.SIGSTOP)
