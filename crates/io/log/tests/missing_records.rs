@@ -129,7 +129,7 @@ fn a_scrub_finds_a_missing_segment_in_an_unused_log() {
         let mut scrubber = Scrubber::new(dir, WallMs(0));
         let mut steps = 0;
         while scrubber
-            .step(Duration::from_millis(1), WallMs(1))
+            .step(Duration::from_millis(1), None, WallMs(1))
             .damage
             .is_none()
         {
@@ -348,7 +348,7 @@ fn a_segment_that_is_replaced_under_an_open_log_is_neither_read_nor_overwritten(
     assert!(!log.repair().overwrite(&range, &copy.into()).unwrap());
     let mut scrubber = Scrubber::new(dir, WallMs(0));
     wait_until("the scrub reports the segment", || {
-        let step = scrubber.step(Duration::from_millis(1), WallMs(1));
+        let step = scrubber.step(Duration::from_millis(1), None, WallMs(1));
         step.damage.is_some()
     });
 }

@@ -13,8 +13,12 @@ const RECORDS: usize = 12;
 
 /// Runs steps until one has read something or the scrub pauses.
 fn next(scrubber: &mut Scrubber) -> ScrubStep {
+    next_with_limit(scrubber, None)
+}
+
+fn next_with_limit(scrubber: &mut Scrubber, rate_limit: Option<u64>) -> ScrubStep {
     loop {
-        let step = scrubber.step(INTERVAL, WallMs(1_000));
+        let step = scrubber.step(INTERVAL, rate_limit, WallMs(1_000));
         if step.bytes > 0 || step.damage.is_some() || step.pause > Duration::from_secs(1) {
             return step;
         }
@@ -133,7 +137,7 @@ fn truncated_or_deleted_segments_are_not_taken_for_damage() {
         if round % 5 == 0 {
             log.set_log_start_offset(log.log_end_offset() - 15).unwrap();
         }
-        let step = scrubber.step(INTERVAL, WallMs(1_000));
+        let step = scrubber.step(INTERVAL, None, WallMs(1_000));
         read += step.bytes;
         assert!(step.damage.is_none(), "{:?}", step.damage);
     }
@@ -145,8 +149,7 @@ fn a_configured_rate_outranks_the_interval() {
     let (dir, _) = on(&prepared(true), manual());
     dir.log(id(0), "t", small()).unwrap();
     let mut scrubber = Scrubber::new(Arc::new(dir), WallMs(0));
-    scrubber.limit_rate(Some(1));
-    let step = next(&mut scrubber);
+    let step = next_with_limit(&mut scrubber, Some(1));
     assert!(step.bytes > 600);
     assert_eq!(step.pause, Duration::from_secs(60), "the longest pause");
 }

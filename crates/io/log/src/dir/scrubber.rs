@@ -35,7 +35,6 @@ pub struct Scrubber {
     left: u64,
     /// Bytes of all logs of the directory.
     total: u64,
-    configured_rate: Option<u64>,
     /// Bytes that this process has read in this pass.
     read: u64,
     segment: Option<SegmentScrub>,
@@ -71,7 +70,6 @@ impl Scrubber {
             logs: BTreeMap::new(),
             left: 0,
             total: 0,
-            configured_rate: None,
             read: 0,
             segment: None,
             rests_until: None,
@@ -79,13 +77,10 @@ impl Scrubber {
         }
     }
 
-    /// Sets the most bytes to read per second. With `None`, the limit grows with the directory, so that passes end in time.
-    pub fn limit_rate(&mut self, bytes_per_second: Option<u64>) {
-        self.configured_rate = bytes_per_second;
-    }
-
     /// Reads up to a megabyte, or one batch if it is larger. A pass over all logs takes about `interval`. Blocks.
-    pub fn step(&mut self, interval: Duration, now: WallMs) -> ScrubStep {
+    ///
+    /// `rate_limit` is in bytes per second. With `None`, the limit grows with the directory, so that passes end in time.
+    pub fn step(&mut self, interval: Duration, rate_limit: Option<u64>, now: WallMs) -> ScrubStep {
         let rest = self
             .rests_until
             .map(|until| until.saturating_duration_since(Instant::now()));
@@ -98,7 +93,7 @@ impl Scrubber {
         let (mut step, begun) = (ScrubStep::default(), Instant::now());
         let time = match self.read_on(&mut step) {
             Ok(true) => {
-                let rate = rate_max(self.configured_rate, self.total, interval);
+                let rate = rate_max(rate_limit, self.total, interval);
                 let time = time_for(step.bytes, self.left, self.pass.time_left(interval, now), rate);
                 time.saturating_sub(begun.elapsed())
             }

@@ -36,10 +36,7 @@ async fn scrub_dir(broker: &Broker, dir: Arc<LogDir>, stop: &Shutdown) {
             let (dir, now) = (dir.clone(), clock.wall());
             let begin = move || Scrubber::new(dir, now);
             let rate = broker.partitions().scrub_rate(&broker.metadata().image());
-            let read = move |scrubber: &mut Scrubber| {
-                scrubber.limit_rate(rate);
-                scrubber.step(interval, now)
-            };
+            let read = move |scrubber: &mut Scrubber| scrubber.step(interval, rate, now);
             step = run_step(&mut scrubber, begin, read).await;
         }
         let step = step.unwrap_or_else(|| ScrubStep {

@@ -45,7 +45,7 @@ async fn scrub_until_damage(cluster: &Cluster, id: i32) {
     let mut scrubber = Scrubber::new(cluster.node(id).dir.clone(), WallMs(0));
     let found = async {
         loop {
-            if let Some(found) = scrubber.step(Duration::from_millis(1), WallMs(1)).damage {
+            if let Some(found) = scrubber.step(Duration::from_millis(1), None, WallMs(1)).damage {
                 return found;
             }
             sleep(Duration::from_millis(2)).await;
@@ -235,7 +235,7 @@ async fn logs_that_cannot_be_opened_repair_each_other() {
 async fn the_scrub_keeps_its_position_while_a_restarted_broker_has_no_logs_open() {
     let (cluster, _writer) = five_segments().await;
     let mut scrubber = Scrubber::new(cluster.node(1).dir.clone(), WallMs(0));
-    scrubber.step(Duration::from_millis(1), WallMs(1));
+    scrubber.step(Duration::from_millis(1), None, WallMs(1));
     scrubber.save();
     let disk = cluster.node(1).disk.after_kill();
     let position = || {
