@@ -213,11 +213,7 @@ impl LogDir {
         let period = self.shared.appended_bytes() / (self.shared.config.page_cache_bytes_max / 2).max(1);
         let period = u32::try_from(period).unwrap_or(u32::MAX);
         for (log, offset) in &logs {
-            let mut state = log.state.lock();
-            let end = state.offsets.end;
-            state.reads.recent.advance(period, end);
-            let released = state.release_recent_producers(*offset);
-            drop((state, released));
+            log.age_caches(*offset, period);
         }
         let lenders = if self.shared.config.lends_ranges {
             logs
