@@ -65,13 +65,15 @@ def cut(cluster, rng):
     size]. One third of the files keep their remaining unsynced bytes. In another third, these bytes become garbage. The
     last third lose random pages of them. The result counts as synced in the next round. Returns counts of the changes. With
     CHAOS_CUT_SYNCED=1, brokers also lose synced bytes, which the checker must detect."""
-    done = {"files": 0, "unsynced_files": 0, "unsynced_bytes": 0, "cut_bytes": 0, "garbage_files": 0, "holed_files": 0}
+    counts = ("files", "unsynced_files", "unsynced_bytes", "cut_bytes", "broker_cut_bytes", "garbage_files", "holed_files")
+    done = dict.fromkeys(counts, 0)
     for record in sorted(cluster.dir.glob("*.synced")):
         data_dir, synced = pathlib.Path(str(record)[: -len(".synced")]), synced_lengths(record)
+        is_broker = data_dir.name.startswith("broker")
         for path in sorted([*data_dir.rglob("*.log"), *data_dir.rglob("*.trashed")]):
             facts = path.stat()
             low = min(synced.get(facts.st_ino, 0), facts.st_size)
-            if os.environ.get("CHAOS_CUT_SYNCED") and data_dir.name.startswith("broker"):
+            if os.environ.get("CHAOS_CUT_SYNCED") and is_broker:
                 low = low * 2 // 3
             done["files"] += 1
             if low == facts.st_size:
@@ -80,6 +82,7 @@ def cut(cluster, rng):
             done["unsynced_files"] += 1
             done["unsynced_bytes"] += facts.st_size - low
             done["cut_bytes"] += facts.st_size - length
+            done["broker_cut_bytes"] += facts.st_size - length if is_broker else 0
             os.truncate(path, length)
             unsynced_data = rng.choice(("whole", "garbage", "holes")) if length > low else "whole"
             if unsynced_data == "garbage":

@@ -18,6 +18,8 @@ NODES = Cluster.nodes
 # Medium records move from the write-ahead log to the segments without a sync. Large ones go to the segments directly.
 # Small ones are only in the write-ahead log.
 POWER_LOADS = [(10_000, 200, (400, 900)), (600_000, 20, (10, 30)), (1000, 200, (200, 900))]
+# A power failure may find everything synced. Up to this many more follow, until a broker has lost data.
+POWER_EXTRA_ROUNDS_MAX = 5
 
 
 def check_history(context, cluster, load, history, name):
@@ -189,7 +191,7 @@ def power(context, rounds=10, quick=False):
     topic = context.topic("power")
     cluster.create_topic(topic)
     cut = collections.Counter()
-    for number in range(rounds):
+    for number in range(rounds + POWER_EXTRA_ROUNDS_MAX):
         size, rate, records = POWER_LOADS[number % len(POWER_LOADS)]
         load = Load(cluster, history, topic, f"{context.run_id}{number}", rate=rate, consumers=0, size=size,
                     more={"compression.type": "none"}).start()
@@ -210,6 +212,6 @@ def power(context, rounds=10, quick=False):
         cluster.wait_in_sync(topic)
         figures = check_history(context, cluster, load, history, "power")
         history.events = [e for e in history.events if e["proc"] != "final"]
-    if rounds >= len(POWER_LOADS) and not cut["cut_bytes"]:
-        raise ScenarioFailed("no power failure has lost unsynced data, so the scenario has only tested kills")
-    return {**figures, "rounds": rounds, "cuts": dict(cut), "acked_lost": 0}
+        if number + 1 >= rounds and cut["broker_cut_bytes"]:
+            return {**figures, "rounds": number + 1, "cuts": dict(cut), "acked_lost": 0}
+    raise ScenarioFailed("no broker has lost unsynced data, so the scenario has only tested kills")

@@ -1,6 +1,7 @@
 //! Loses power at every single operation of a workload. Nothing that was reported durable may be missing afterwards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::IoSlice;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -259,14 +260,17 @@ fn power_loss(config: &LogDirConfig, durable_at: DurableAt) {
     run(&whole, STEPS, config.clone(), durable_at, &mut promises);
     let operations = whole.operations();
     assert!(operations > 300, "{operations}");
+    let mut has_cut = false;
     for n in 1..=operations {
         let disk = FaultStorage::default();
         disk.lose_power_at(n);
         let mut promises = vec![Promise::default(); 3];
         run(&disk, STEPS, config.clone(), durable_at, &mut promises);
+        let written = check(&disk.after_kill(), &promises, &format!("kill at operation {n}"));
         for seed in 0..4 {
             let found = disk.after_power_loss(n * 31 + seed);
             let ends = check(&found, &promises, &format!("operation {n}, seed {seed}"));
+            has_cut |= ends.iter().zip(&written).any(|(end, written)| end < written);
             // Power is lost again during that recovery.
             let again = disk.after_power_loss(n * 31 + seed);
             again.lose_power_at(again.operations() + 1 + seed);
@@ -287,8 +291,27 @@ fn power_loss(config: &LogDirConfig, durable_at: DurableAt) {
                 "{twice:?} {ends:?}"
             );
         }
-        check(&disk.after_kill(), &promises, &format!("kill at operation {n}"));
     }
+    assert!(has_cut, "no power failure has lost a record that a kill keeps");
+}
+
+/// All tests with power failures rely on this. A single seed may keep everything.
+#[test]
+fn a_power_failure_keeps_synced_bytes_and_damages_the_others_in_every_way() {
+    let (disk, path) = (FaultStorage::default(), root().join("file"));
+    disk.create_dir(&root()).unwrap();
+    let file = disk.open(&path, true).unwrap();
+    assert_eq!(file.write_at(&[IoSlice::new(b"synced")], 0).unwrap(), 6);
+    disk.sync_all().unwrap();
+    assert_eq!(file.write_at(&[IoSlice::new(b"ab")], 6).unwrap(), 2);
+    let found = BTreeSet::from_iter((0..200).map(|seed| {
+        let file = disk.after_power_loss(seed).open(&path, false).unwrap();
+        String::from_utf8(file.read_at(0, 100).unwrap()).unwrap()
+    }));
+    assert_eq!(
+        Vec::from_iter(found),
+        ["synced", "synced\0\0", "synceda", "syncedab"]
+    );
 }
 
 #[test]
