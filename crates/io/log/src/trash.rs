@@ -3,6 +3,7 @@
 //! Only this module removes or shortens files with records. `strom_trash` decides what stays. If the trash fails, the
 //! records are destroyed, and the deletion succeeds. Callers may hold a log's locks, so the trash never takes one.
 
+mod cached_segments;
 mod defaults;
 pub(crate) mod destruction;
 mod evicted_cuts;
@@ -99,8 +100,7 @@ struct TrashState {
     next_pin: u64,
     /// Entries whose folders have not been listed yet.
     unmeasured: Vec<EntryId>,
-    /// Files that may still be in the page cache.
-    cached: Vec<PathBuf>,
+    cached: cached_segments::CachedSegments,
     /// Files and folders that belong to no entry.
     leftovers: Vec<DirEntry>,
     /// The last batch that was read of each entry.

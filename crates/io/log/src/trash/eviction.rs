@@ -190,7 +190,7 @@ impl Trash {
     }
 
     fn drop_cached_pages(&self) {
-        let paths = std::mem::take(&mut self.state.lock().cached);
+        let paths = self.state.lock().cached.take_due(self.uptime_ms());
         for file in paths
             .iter()
             .filter_map(|path| self.storage.open(path, false).ok())

@@ -173,7 +173,7 @@ impl Trash {
         self.storage.rename(path, &to)?;
         let mut state = self.state.lock();
         self.record_segment(&mut state, id, base, size);
-        state.cached.push(to);
+        state.cached.add(to, self.uptime_ms());
         Ok(true)
     }
 
@@ -269,7 +269,7 @@ impl Trash {
                 let size = self.storage.open(&path, false).and_then(|file| file.size());
                 let mut state = self.state.lock();
                 ignore_missing(size.map(|size| self.record_segment(&mut state, id, base, size)))?;
-                state.cached.push(path);
+                state.cached.add(path, self.uptime_ms());
             } else if let Some(name) = file.name.strip_suffix(TOPIC_SUFFIX) {
                 topic = validate_topic_name(name).is_ok().then(|| Arc::<str>::from(name));
             } else if file.name == EVICTION_MARK {
