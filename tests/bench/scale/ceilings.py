@@ -35,6 +35,8 @@ COPY_LAG = "kafka_server_brokertopicmetrics_remotecopylagbytes"
 # Of each role and kind. Several stages can have the same name.
 STAGES_SHOWN, STAGES_COMPARED = 3, 30
 SHOWN_SECONDS_PER_GB_MIN = 0.005
+# The default of strom.log.writer.threads on a large machine.
+WRITERS_MAX = 16
 # Tokio's threads. They share their work, and there are more of them with more cores.
 RUNTIME_THREADS = ("tokio-rt-worker", "tokio-runtime-w")
 METHOD = """## Ceilings
@@ -45,12 +47,16 @@ segments to S3. With TLS, clients, internal calls and uploads all use it.
 
 - thread: CPU time from /proc, of the busiest thread with this name. The threads of the main Tokio runtime are no serial stage,
   because their number grows with the cores. They are listed, but do not count as the busiest thread.
+- part: `log-writer` shares its jobs with a pool, and takes most of them itself if no other core is free. Sampled stacks divide
+  its CPU time into serial work and jobs. A round waits for all its jobs, and a log is written by one thread at a time. So the
+  thread's figure is calculated: the serial work, plus the jobs divided by the number of partitions, or by 16 if there are more.
+  That assumes an even load. A build without a pool shows the measured time.
 - task: CPU time of a single Tokio task, from the thread's clock before and after each poll. That adds two system calls to a
   poll. The name is the outermost function in most of the task's sampled stacks.
 - lock: time for which a single mutex or write lock is held, from samples of its state. That includes the time in which its
   holder waits for the disk or for a CPU, so it is an upper bound. To keep the latter short, writes are repeated at a quarter of
   the rate for this figure. A lock is sampled once a thread has slept on it, and has the name of that thread's function. Other
-  locks are not seen.
+  locks are not seen. The locks of a file's sync and of a group commit are left out, because their holders wait for the disk.
 """
 
 
@@ -75,7 +81,7 @@ class Profile:
         return figures | ({"calculated ceiling of locks, GB/s": 1 / busiest["lock"]} if busiest["lock"] else {})
 
     def rows(self) -> Iterator[list[str]]:
-        for (role, stages), kind in itertools.product(self.stages.items(), ("thread", "task", "lock")):
+        for (role, stages), kind in itertools.product(self.stages.items(), ("thread", "part", "task", "lock")):
             # The busiest stage of a name is the last to be inserted.
             seconds = {stage.name: stage.seconds for stage in reversed(stages) if stage.kind == kind}
             for name in sorted(seconds, key=lambda name: -seconds[name])[: STAGES_SHOWN + (kind == "thread")]:
@@ -106,11 +112,13 @@ class Ceilings:
         return target
 
     def _profile(
-        self, build: str, cluster: StromCluster, roles: list[str], work: Callable[[], int], paced: Callable[[float], int] | None = None
+        self, build: str, cluster: StromCluster, roles: list[str], partitions: int, work: Callable[[], int],
+        paced: Callable[[float], int] | None = None,
     ) -> Profile:
         """`work` returns the bytes that it has moved. `paced` does the same with a limit in MB/s."""
         nodes, logs = [node for node in cluster.all if node[0] in roles], pathlib.Path(cluster.variables["BENCH_STAGE_LOGS"])
-        probes = [ProcessProbe(self.programs[build], cluster.processes[node].pid, logs) for node in nodes]
+        writers = min(partitions, WRITERS_MAX)
+        probes = [ProcessProbe(self.programs[build], cluster.processes[node].pid, logs, writers) for node in nodes]
         os.sync()
         speed, loaded = measure_stages(probes, work, STAGES_COMPARED)
         os.sync()
@@ -135,7 +143,7 @@ class Ceilings:
             def paced(megabytes_per_second: float) -> int:
                 return write("--rate", round(megabytes_per_second * 1e6 / RECORD_BYTES), "--batch-size", 1_000_000, "--linger", "1s")
 
-            return self._profile(build, cluster, ["broker", "gateway"], partial(write, *PRODUCERS), paced)
+            return self._profile(build, cluster, ["broker", "gateway"], partitions, partial(write, *PRODUCERS), paced)
 
     @contextlib.contextmanager
     def _bucket(self, has_tls: bool) -> Iterator[str]:
@@ -171,7 +179,7 @@ class Ceilings:
                 Wait(300, every=0.25)("the uploads", lambda: metric(COPIED) >= written - active_bytes_max and not metric(COPY_LAG))
                 return metric(COPIED)
 
-            return self._profile(build, cluster, ["broker"], upload)
+            return self._profile(build, cluster, ["broker"], UPLOAD_PARTITIONS, upload)
 
 
 def run(bed: Testbed, options: argparse.Namespace) -> None:

@@ -14,11 +14,15 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 
-TASK_POLL, TASK_STACK, LOCK_STACK = 1, 2, 3
+TASK_POLL, TASK_STACK, LOCK_STACK, THREAD_STACK = 1, 2, 3, 4
 POLL = "tokio::runtime::task::raw::poll"
 # Functions that appear in the stacks of all tasks or locks.
 PLUMBING = re.compile(r"[<&]*(mut |[A-Z]\w* as )?(std|core|alloc|tokio|futures|tracing|strom_tasks|strom_locks|_)\w*(::|$)")
 DECORATION = re.compile(r"::\{\{closure\}\}|::h[0-9a-f]{16}.*|^<|(<[\w,]*>)? as [^>]*>+")
+# The thread that runs the writer's rounds has the same name as those of its pool, and takes jobs like them.
+WRITER, WRITER_JOB = "log-writer", re.compile(r"::write_pending\b")
+# Functions that hold a lock to wait for a sync. Later bytes share the next sync, so this time sets no ceiling.
+DISK_WAIT = re.compile(r"SyncOutcome|::sync_data$|Flusher::round$")
 LOCK_SAMPLE_SECONDS = 0.004
 SAMPLES_PER_LOG_READ = 25
 # The states of Rust's locks (std::sys::sync). A mutex is 0 if it is free.
@@ -90,20 +94,22 @@ def thread_times(pid: int) -> dict[int, tuple[str, float]]:
 
 
 class ProcessProbe:
-    """A process that has loaded native/stages.c."""
+    """A process that has loaded native/stages.c. With enough cores, it would write to `writers` logs at once."""
 
-    def __init__(self, program: Program, pid: int, logs: pathlib.Path) -> None:
-        self.program, self.pid = program, pid
+    def __init__(self, program: Program, pid: int, logs: pathlib.Path, writers: int) -> None:
+        self.program, self.pid, self.writers = program, pid, writers
         with open(logs / str(pid), "r+b") as file:
             self.words = memoryview(mmap.mmap(file.fileno(), 0)).cast("Q")
         self.position = 2
         self.task_ns: Counter[int] = Counter()
         self.task_stacks: defaultdict[int, list[list[int]]] = defaultdict(list)
+        self.thread_stacks: defaultdict[int, list[list[int]]] = defaultdict(list)
         self.locks: dict[int, Lock] = {}
 
     def start(self) -> None:
         """Locks that earlier measurements have found remain known."""
         self.task_ns.clear()
+        self.thread_stacks.clear()
         for lock in self.locks.values():
             lock.held_samples = lock.pending_samples = 0
         self.memory = os.open(f"/proc/{self.pid}/mem", os.O_RDONLY)
@@ -119,13 +125,17 @@ class ProcessProbe:
                 self.task_ns[key] += values[0]
             elif kind == TASK_STACK:
                 self.task_stacks[key].append(values)
+            elif kind == THREAD_STACK:
+                self.thread_stacks[key].append(values)
             elif key not in self.locks:
                 self._add_lock(key, self.program.functions(values))
 
     def _add_lock(self, address: int, functions: list[str]) -> None:
         """Threads also sleep on condition variables. Only the readers of an RwLock sleep on its state."""
-        if sleeper := re.search(r"::(lock|read)_contended", " ".join(functions[:3])):
-            self.locks[address] = Lock(next(iter(specific(functions)), "an unknown function"), sleeper[1] == "lock")
+        sleeper = re.search(r"::(lock|read)_contended", " ".join(functions[:3]))
+        name = next(iter(specific(functions)), "an unknown function")
+        if sleeper and not DISK_WAIT.search(name):
+            self.locks[address] = Lock(name, sleeper[1] == "lock")
 
     def sample_locks(self) -> None:
         for address, lock in self.locks.items():
@@ -146,13 +156,27 @@ class ProcessProbe:
         outermost = Counter(name for stack in self.task_stacks[task] for name in specific(self.program.functions(stack))[-1:])
         return outermost.most_common(1)[0][0] if outermost else "no samples"
 
+    def _job_share(self, thread: int) -> float:
+        stacks = self.thread_stacks[thread]
+        return sum(any(map(WRITER_JOB.search, self.program.functions(stack))) for stack in stacks) / max(1, len(stacks))
+
+    def _writer_stages(self, times: dict[int, float]) -> Iterator[Stage]:
+        """Separates the serial work from the jobs, which any free core can take. A round waits for both."""
+        jobs = {thread: seconds * self._job_share(thread) for thread, seconds in times.items()}
+        serial, pooled = max(times[thread] - jobs[thread] for thread in times), sum(jobs.values())
+        yield Stage("thread", f"{WRITER}, with jobs on {self.writers} cores", serial + pooled / self.writers)
+        yield Stage("part", f"{WRITER}, serial work", serial)
+        yield Stage("part", f"{WRITER}, all jobs", pooled)
+
     def stages(self, sample_seconds: float, count: int) -> Iterator[Stage]:
         """The whole process, the busiest thread of each name, and this number of the busiest tasks and locks."""
-        by_name = defaultdict(list)
+        by_name: defaultdict[str, dict[int, float]] = defaultdict(dict)
         for thread, (name, seconds) in self.threads_after.items():
-            by_name[re.sub(r"-?\d+$", "", name)].append(seconds - self.threads_before.get(thread, ("", 0.0))[1])
-        yield Stage("process", "all threads", sum(map(sum, by_name.values())))
-        yield from (Stage("thread", name, max(times)) for name, times in by_name.items())
+            by_name[re.sub(r"-?\d+$", "", name)][thread] = seconds - self.threads_before.get(thread, ("", 0.0))[1]
+        yield Stage("process", "all threads", sum(sum(times.values()) for times in by_name.values()))
+        for name, times in by_name.items():
+            has_pool = name == WRITER and len(times) > 1
+            yield from self._writer_stages(times) if has_pool else [Stage("thread", name, max(times.values()))]
         yield from (Stage("task", self._task_name(task), ns / 1e9) for task, ns in self.task_ns.most_common(count))
         locks = sorted(self.locks.values(), key=lambda lock: -lock.held_samples)
         yield from (Stage("lock", lock.name, lock.held_samples * sample_seconds) for lock in locks[:count])

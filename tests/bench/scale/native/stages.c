@@ -2,8 +2,8 @@
  *
  * This library is preloaded into an ordinary build of Strom that has its symbols. The file BENCH_TASK_TABLES has the positions of
  * Tokio's task vtables in the program, in ascending order. Their first entry, `poll`, is replaced by a function that reads the
- * thread's CPU clock before and after. A profiling timer adds stacks, which give the tasks their names. Rust's locks sleep
- * through libc's `syscall`, which this library wraps.
+ * thread's CPU clock before and after. A profiling timer adds stacks, which give the tasks their names and show what other
+ * threads do. Rust's locks sleep through libc's `syscall`, which this library wraps.
  *
  * The log is the file BENCH_STAGE_LOGS/PID, and consists of 64-bit words. The reader sets the first one to switch logging on. The
  * second one counts the words of the entries that follow. An entry is `kind | values << 8`, a key, and the values.
@@ -26,7 +26,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum kind { TASK_POLL = 1, TASK_STACK, LOCK_STACK };
+enum kind { TASK_POLL = 1, TASK_STACK, LOCK_STACK, THREAD_STACK };
 /* Positions in Tokio's `Header` and `Vtable` (runtime/task/core.rs and raw.rs), in words. */
 enum { HEADER_VTABLE = 2, VTABLE_TRAILER_OFFSET = 7, VTABLE_ID_OFFSET = 9 };
 enum { LOG_WORDS = 1 << 26, TABLES_MAX = 8192, FRAMES_MAX = 128, KNOWN_LOCKS = 1 << 16, SAMPLE_INTERVAL_US = 10000 };
@@ -97,7 +97,9 @@ static void timed_poll(void *task) {
 
 static void on_sample(int number) {
     (void)number;
-    if (current_task && is_on()) append_stack(TASK_STACK, current_task);
+    if (!is_on()) return;
+    if (current_task) append_stack(TASK_STACK, current_task);
+    else append_stack(THREAD_STACK, (uint64_t)gettid());
 }
 
 long syscall(long number, ...) {
