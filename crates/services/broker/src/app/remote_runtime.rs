@@ -9,6 +9,9 @@ use crate::error::BrokerError;
 /// Parts that uploads send in parallel may use the process's memory divided by this number.
 const PARALLEL_PARTS_SHARE: u64 = 32;
 const PARALLEL_PARTS_BYTES_MAX: u64 = 2 << 30;
+/// The limit of blocking threads on a small machine. Each request to a `file://` store takes one, and each thread keeps
+/// its own heap.
+const BLOCKING_THREADS_MIN: usize = 16;
 
 /// The memory for all parts beyond the first of each upload.
 pub(super) fn parallel_part_bytes(memory_bytes: u64) -> usize {
@@ -31,6 +34,7 @@ impl RemoteRuntime {
     fn for_cores(cores: usize) -> Result<Self, BrokerError> {
         let runtime = Builder::new_multi_thread()
             .worker_threads((cores / 2).max(1))
+            .max_blocking_threads((cores * 4).max(BLOCKING_THREADS_MIN))
             .thread_name("remote-log")
             .enable_all()
             .build()
