@@ -3,12 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::canonical::Form;
-use super::parser::{Parser, declared_name, primitive, split_name};
+use super::parser::{DEPTH_MAX, Parser, declared_name, primitive, split_name};
 use crate::definition::Source;
 use crate::exact_json::ExactJson;
-
-/// The parser's limit. Without references, the types are nested more deeply.
-const DEPTH_MAX: usize = 64;
 
 /// Returns one text for a valid schema and its references. Each type is defined where it is first used.
 pub fn resolve_avro(sources: &[Source]) -> Result<String, String> {
@@ -46,16 +43,13 @@ impl Definitions {
                 .into_iter()
                 .for_each(|inner| self.extract(inner, namespace));
         };
-        let (namespace, name) = split_name(&full);
-        let key = format!("{namespace}.{name}");
+        let (key, namespace) = (absolute_name(&full), split_name(&full).0);
         // The fields of a record can refer to the record itself.
         self.0.entry(key.clone()).or_insert(ExactJson::Null);
         inner_types(json)
             .into_iter()
             .for_each(|inner| self.extract(inner, namespace));
-        set_namespace(json, namespace);
-        self.0
-            .insert(key.clone(), std::mem::replace(json, ExactJson::Text(key)));
+        self.0.insert(key, take_definition(json, &full));
     }
 
     fn insert(&mut self, json: &mut ExactJson, depth: usize) -> Result<(), String> {
@@ -69,6 +63,18 @@ impl Definitions {
             .into_iter()
             .try_for_each(|inner| self.insert(inner, depth + 1))
     }
+}
+
+/// Has the same meaning in every namespace. A leading dot marks a name without one.
+fn absolute_name(full: &str) -> String {
+    let (namespace, name) = split_name(full);
+    format!("{namespace}.{name}")
+}
+
+/// Replaces the definition of the type `full` by its absolute name. The returned definition fits into any namespace.
+pub(super) fn take_definition(json: &mut ExactJson, full: &str) -> ExactJson {
+    set_namespace(json, split_name(full).0);
+    std::mem::replace(json, ExactJson::Text(absolute_name(full)))
 }
 
 pub(super) fn set_namespace(json: &mut ExactJson, namespace: &str) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::canonical::Form;
-use super::inlining::{defined_name, inner_types, set_namespace};
+use super::inlining::{defined_name, inner_types, set_namespace, take_definition};
 use super::parser::{DEPTH_MAX, NAME_BYTES_MAX, Parser, full_name, primitive, split_name};
 use crate::exact_json::ExactJson;
 
@@ -69,10 +69,7 @@ impl UnplacedTypes<'_> {
             self.extract(inner, namespace);
         }
         if let Some(full) = first {
-            set_namespace(json, namespace);
-            let name = ExactJson::Text(format!("{namespace}.{}", split_name(full).1));
-            self.definitions
-                .insert(full.clone(), std::mem::replace(json, name));
+            self.definitions.insert(full.clone(), take_definition(json, full));
         }
     }
 
