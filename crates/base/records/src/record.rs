@@ -36,6 +36,31 @@ pub struct Record {
     pub headers: Headers,
 }
 
+/// The contents of a record, borrowed from its batch. Unlike a [`Record`], it changes no reference counts.
+#[derive(Clone, Copy, Debug)]
+pub struct BorrowedRecord<'a> {
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
+    /// Size of the record without its length field.
+    pub size: usize,
+    headers: &'a [u8],
+}
+
+impl<'a> BorrowedRecord<'a> {
+    /// The value of the last header with this key. `None` if there is no such header, or if its value is null.
+    #[inline]
+    pub fn last_header(&self, key: &[u8]) -> Option<&'a [u8]> {
+        let (mut reader, mut last) = (Reader::new(self.headers), None);
+        while reader.remaining() > 0 {
+            let (found, value) = read_header(&mut reader).ok()?;
+            if found == key {
+                last = value;
+            }
+        }
+        last
+    }
+}
+
 /// A record header. Kafka's keys are UTF-8, but the bytes are kept as received.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RecordHeader {
@@ -182,6 +207,8 @@ fn payload_of(header: &BatchHeader, body: &Bytes, max_bytes: usize) -> Result<By
 #[derive(Clone, Debug)]
 pub struct RecordIter {
     payload: Bytes,
+    /// Where the next record begins in `payload`.
+    position: usize,
     left: i32,
     base_offset: Offset,
     base_timestamp: i64,
@@ -201,6 +228,7 @@ impl RecordIter {
         };
         Ok(RecordIter {
             payload: payload_of(header, body, max_bytes)?,
+            position: 0,
             left: header.record_count,
             base_offset: header.base_offset,
             base_timestamp: header.base_timestamp,
@@ -209,25 +237,32 @@ impl RecordIter {
         })
     }
 
-    fn read(&mut self) -> Result<Record, RecordError> {
-        let mut reader = Reader::new(&self.payload);
-        let layout = RecordLayout::read(&mut reader)?;
-        let next = reader.position();
-        let record = Record {
-            // Wraps as in Kafka, since both values come from a client.
-            offset: self.base_offset.wrapping_add(i64::from(layout.offset_delta)),
-            timestamp: self
-                .append_time
-                .unwrap_or_else(|| self.base_timestamp.wrapping_add(layout.timestamp_delta)),
-            key: layout.key.map(|key| self.payload.slice(key)),
-            value: layout.value.map(|value| self.payload.slice(value)),
-            headers: Headers {
-                count: layout.headers_count,
-                encoded: self.payload.slice(layout.headers),
-            },
-        };
-        self.payload = self.payload.slice(next..);
-        Ok(record)
+    /// Like [`next`](Self::next), for callers that do not keep the record.
+    pub fn next_borrowed(&mut self) -> Option<Result<BorrowedRecord<'_>, RecordError>> {
+        let layout = self.next_layout()?;
+        let field = |range: Range<usize>| self.payload.get(range).unwrap_or_default();
+        Some(layout.map(|layout| BorrowedRecord {
+            key: layout.key.map(field),
+            value: layout.value.map(field),
+            size: layout.len,
+            headers: field(layout.headers),
+        }))
+    }
+
+    #[inline(always)]
+    fn next_layout(&mut self) -> Option<Result<RecordLayout, RecordError>> {
+        if self.done {
+            return None;
+        }
+        if self.left == 0 {
+            self.done = true;
+            return (self.position < self.payload.len()).then_some(Err(RecordError::TrailingBytes));
+        }
+        self.left -= 1;
+        let mut reader = Reader::starting_at(&self.payload, self.position);
+        let layout = RecordLayout::read(&mut reader);
+        (self.position, self.done) = (reader.position(), layout.is_err());
+        Some(layout)
     }
 }
 
@@ -235,16 +270,48 @@ impl Iterator for RecordIter {
     type Item = Result<Record, RecordError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.done {
-            return None;
-        }
-        if self.left == 0 {
-            self.done = true;
-            return (!self.payload.is_empty()).then_some(Err(RecordError::TrailingBytes));
-        }
-        self.left -= 1;
-        let record = self.read();
-        self.done = record.is_err();
-        Some(record)
+        Some(self.next_layout()?.map(|layout| {
+            Record {
+                // Wraps as in Kafka, since both values come from a client.
+                offset: self.base_offset.wrapping_add(i64::from(layout.offset_delta)),
+                timestamp: self
+                    .append_time
+                    .unwrap_or_else(|| self.base_timestamp.wrapping_add(layout.timestamp_delta)),
+                key: layout.key.map(|key| self.payload.slice(key)),
+                value: layout.value.map(|value| self.payload.slice(value)),
+                headers: Headers {
+                    count: layout.headers_count,
+                    encoded: self.payload.slice(layout.headers),
+                },
+            }
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Batch, BatchBuilder, NewRecord};
+
+    #[test]
+    fn a_borrowed_record_has_the_last_header_with_a_key() {
+        let [a, b, c]: [&[u8]; 3] = [b"a", b"b", b"c"];
+        let mut batch = BatchBuilder::new();
+        batch.push(&NewRecord::default()).unwrap();
+        let record = NewRecord {
+            timestamp: 0,
+            key: Some(a),
+            value: Some(b),
+            headers: &[(a, Some(b)), (b, Some(a)), (a, Some(c)), (b, None)],
+        };
+        batch.push(&record).unwrap();
+        let batch = Batch::whole(batch.build().unwrap()).unwrap();
+        let mut records = batch.records(1 << 20).unwrap();
+
+        let empty = records.next_borrowed().unwrap().unwrap();
+        assert_eq!([empty.key, empty.value, empty.last_header(a)], [None; 3]);
+        let full = records.next_borrowed().unwrap().unwrap();
+        assert_eq!([full.key, full.value], [Some(a), Some(b)]);
+        assert_eq!([a, b, c].map(|key| full.last_header(key)), [Some(c), None, None]);
+        assert!(records.next_borrowed().is_none());
     }
 }

@@ -16,7 +16,7 @@ pub(crate) trait ByteSource {
     fn is_at_end(&mut self) -> Result<bool, RecordError>;
 
     /// Reads a zigzag varint of at most 5 bytes.
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self) -> Result<i32, RecordError> {
         let first = u32::from(self.byte()?);
         if first & 0x80 == 0 {
@@ -34,7 +34,7 @@ pub(crate) trait ByteSource {
     }
 
     /// Reads a zigzag varint of at most 10 bytes.
-    #[inline]
+    #[inline(always)]
     fn varlong(&mut self) -> Result<i64, RecordError> {
         let first = u64::from(self.byte()?);
         if first & 0x80 == 0 {
@@ -64,10 +64,16 @@ impl<'a> Reader<'a> {
         Reader { bytes, at: 0 }
     }
 
+    pub(crate) fn starting_at(bytes: &'a [u8], at: usize) -> Self {
+        Reader { bytes, at }
+    }
+
+    #[inline]
     pub(crate) fn remaining(&self) -> usize {
         self.rest().len()
     }
 
+    #[inline]
     pub(crate) fn rest(&self) -> &'a [u8] {
         self.bytes.get(self.at..).unwrap_or_default()
     }
@@ -106,6 +112,7 @@ impl ByteSource for Reader<'_> {
 }
 
 /// Removes a zigzag varint of at most 10 bytes from the start of `bytes`. Avro uses the same encoding.
+#[inline(always)]
 pub fn take_varlong(bytes: &mut &[u8]) -> Result<i64, RecordError> {
     let mut reader = Reader::new(bytes);
     let value = reader.varlong()?;

@@ -3,10 +3,11 @@
 mod batch_schemas;
 mod topic_subjects;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use strom_config::{SchemaValidation, SubjectNameStrategy};
-use strom_records::Record;
+use strom_records::BorrowedRecord;
 use strom_schema_formats::{MessagePart, SchemaId};
 
 use self::batch_schemas::BatchSchemas;
@@ -30,6 +31,16 @@ pub struct Violation {
 /// The different ids in the records of a batch that have been checked so far.
 #[derive(Default)]
 pub struct BatchIds(BTreeSet<(MessagePart, SchemaId)>);
+
+impl BatchIds {
+    fn add(&mut self, part: MessagePart, id: SchemaId) -> Result<(), String> {
+        if self.0.len() == IDS_MAX && !self.0.contains(&(part, id)) {
+            return Err(format!("has one schema id too many. A batch may use {IDS_MAX}"));
+        }
+        self.0.insert((part, id));
+        Ok(())
+    }
+}
 
 /// Validates the records of one batch.
 pub struct Validator<'a> {
@@ -86,7 +97,8 @@ impl<'a> Validator<'a> {
         Validator { is_late, ..self }
     }
 
-    /// Reserves memory before it parses a schema or a record. A record is invalid if that fails.
+    /// Calls `reserve` before it parses a schema, and before each check that can take long, even if that needs no memory.
+    /// A record is invalid if that fails. Ids, and payloads of cached and shallow Avro schemas, need no call.
     #[must_use]
     pub fn within(self, reserve: Reserve<'a>) -> Self {
         Validator { reserve, ..self }
@@ -109,18 +121,14 @@ impl<'a> Validator<'a> {
     }
 
     /// Null keys and values are valid.
-    pub fn validate(&mut self, record: &Record) -> Result<(), Violation> {
+    pub fn validate(&mut self, record: &BorrowedRecord<'_>) -> Result<(), Violation> {
         for (part, strategy, bytes) in [
-            (MessagePart::Key, self.settings.key, &record.key),
-            (MessagePart::Value, self.settings.value, &record.value),
+            (MessagePart::Key, self.settings.key, record.key),
+            (MessagePart::Value, self.settings.value, record.value),
         ] {
-            if let Some((strategy, bytes)) = strategy.zip(bytes.as_deref()) {
-                let headers = record.headers.iter();
-                let header = headers
-                    .filter(|header| header.key == part.schema_header().as_bytes())
-                    .last();
-                let header = header.and_then(|header| header.value);
-                self.validate_part(part, strategy, header.as_deref(), bytes)?;
+            if let Some((strategy, bytes)) = strategy.zip(bytes) {
+                let header = record.last_header(part.schema_header().as_bytes());
+                self.validate_part(part, strategy, header, bytes)?;
             }
         }
         Ok(())
@@ -140,12 +148,6 @@ impl<'a> Validator<'a> {
         let (id, rest) = SchemaId::of_header(header.unwrap_or(bytes)).ok_or_else(|| {
             invalid("has no schema id. Write it with a serializer that uses the schema registry".to_owned())
         })?;
-        if self.ids.0.len() == IDS_MAX && !self.ids.0.contains(&(part, id)) {
-            return Err(invalid(format!(
-                "has one schema id too many. A batch may use {IDS_MAX}"
-            )));
-        }
-        self.ids.0.insert((part, id));
         let subjects = &self.subjects;
         let subject = |record_name: &str| subjects.subject(part, strategy, record_name);
         let foreign = |record_name: Option<&str>| Violation {
@@ -156,13 +158,17 @@ impl<'a> Validator<'a> {
             ))
         };
         let is_named_by_topic = strategy == SubjectNameStrategy::Topic;
-        let search = self.searches.entry((part, id)).or_insert_with(|| {
-            let version = match is_named_by_topic {
-                true => subjects.own_version(&subject(""), id),
-                false => subjects.any_version(id),
-            };
-            IdSearch::new(self.versions, version)
-        });
+        let search = match self.searches.entry((part, id)) {
+            Entry::Occupied(search) => search.into_mut(),
+            Entry::Vacant(search) => {
+                self.ids.add(part, id).map_err(invalid)?;
+                let version = match is_named_by_topic {
+                    true => subjects.own_version(&subject(""), id),
+                    false => subjects.any_version(id),
+                };
+                search.insert(IdSearch::new(self.versions, version))
+            }
+        };
         let version = search.version.ok_or_else(|| foreign(None))?;
         if search.has_conflict {
             return Err(invalid(format!(

@@ -150,3 +150,21 @@ async fn a_batch_is_checked_to_its_end_however_well_it_is_compressed() {
     let indexes = reply.record_errors.iter().map(|error| error.batch_index);
     assert_eq!(Vec::from_iter(indexes), [9000]);
 }
+
+#[tokio::test]
+async fn a_worker_continues_a_batch_at_the_first_schema_that_is_not_cached() {
+    let cluster = validating().start().await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    create_topic(&mut raw, "t", 1, &[VALIDATED, PAYLOAD]).await;
+    let registry = RegistryClient::of(&cluster, 0);
+    let cached = registry.register("t-value", "first").await;
+    let new = registry.register("t-value", "second").await;
+    let reply = produce(&mut raw, "t", 0, batch_of(Codec::None, &[message(cached, &[2])])).await;
+    assert_eq!(reply.error_code, NONE);
+
+    let values = [(cached, 2), (cached, 0x80), (new, 0x80), (new, 2), (cached, 0x80)];
+    let values = values.map(|(id, byte)| message(id, &[byte]));
+    let reply = produce(&mut raw, "t", 0, batch_of(Codec::None, &values)).await;
+    let indexes = reply.record_errors.iter().map(|error| error.batch_index);
+    assert_eq!(Vec::from_iter(indexes), [1, 2, 4]);
+}

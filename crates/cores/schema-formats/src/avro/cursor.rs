@@ -16,9 +16,12 @@ pub(super) enum CursorError {
     TooManyBits(u32),
     #[error("expected a length or an index, not {0}")]
     InvalidIndex(i64),
+    #[error("the string is not valid UTF-8")]
+    InvalidUtf8,
 }
 
 impl From<CursorError> for EncodeError {
+    #[cold]
     fn from(error: CursorError) -> Self {
         EncodeError::new(error.to_string())
     }
@@ -51,6 +54,7 @@ impl<'a> Cursor<'a> {
         self.take(N)?.first_chunk().copied().ok_or(CursorError::Truncated)
     }
 
+    #[inline(always)]
     pub(super) fn long(&mut self) -> Result<i64, CursorError> {
         take_varlong(&mut self.0).map_err(|_| match self.remaining() < LONG_BYTES_MAX {
             true => CursorError::Truncated,
@@ -58,6 +62,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
+    #[inline]
     pub(super) fn int(&mut self) -> Result<i32, CursorError> {
         let before = self.remaining();
         let number = i32::try_from(self.long()?).ok();
@@ -66,14 +71,27 @@ impl<'a> Cursor<'a> {
     }
 
     /// A length, or the index of a symbol or a branch.
+    #[inline]
     pub(super) fn index(&mut self) -> Result<usize, CursorError> {
         let number = self.long()?;
         usize::try_from(number).map_err(|_| CursorError::InvalidIndex(number))
     }
 
+    #[inline]
     pub(super) fn bytes(&mut self) -> Result<&'a [u8], CursorError> {
         let len = self.index()?;
         self.take(len)
+    }
+
+    /// The bytes of a string, which are valid UTF-8.
+    #[inline]
+    pub(super) fn text(&mut self) -> Result<&'a [u8], CursorError> {
+        let bytes = self.bytes()?;
+        // Most strings are short and ASCII. `from_utf8` reads these byte by byte.
+        match bytes.is_ascii() || str::from_utf8(bytes).is_ok() {
+            true => Ok(bytes),
+            false => Err(CursorError::InvalidUtf8),
+        }
     }
 
     /// Reads the header of a block. Returns `None` at the end of the array or map.

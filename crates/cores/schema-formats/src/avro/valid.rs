@@ -18,6 +18,7 @@ use crate::strictness::Strictness;
 pub struct ValidAvro {
     layout: Layout,
     root: usize,
+    is_shallow: bool,
     plain_text: String,
     normalized_text: String,
     fingerprint: Fingerprint,
@@ -45,10 +46,14 @@ impl ValidAvro {
         let mut fingerprint = FingerprintBuilder::new();
         fingerprint.add_json(&normalized);
         let text_bytes = sources.iter().map(|source| source.text.len()).sum();
+        let invalid_default = defaults::first_invalid(&parser, text_bytes);
+        let invalid_name = parser.invalid_name.take();
+        let layout = Layout::new(parser);
         Ok(ValidAvro {
-            invalid_default: defaults::first_invalid(&parser, text_bytes),
-            invalid_name: parser.invalid_name.take(),
-            layout: Layout::new(parser),
+            invalid_default,
+            invalid_name,
+            is_shallow: layout.is_shallow(root),
+            layout,
             root,
             plain_text: Form::Plain.rewrite(&json).compact(false),
             normalized_text: normalized.compact(false),
@@ -102,6 +107,11 @@ impl ValidAvro {
     /// checked as their underlying types. Only errors allocate memory, and the time is proportional to the payload.
     pub fn validate(&self, payload: &[u8]) -> Result<(), EncodeError> {
         self.layout.validate(self.root, payload)
+    }
+
+    /// Whether the schema has few levels and no recursion. Then [`Self::validate`] takes only a few steps for each byte.
+    pub fn is_shallow(&self) -> bool {
+        self.is_shallow
     }
 
     fn type_at(&self, index: usize) -> Option<Type<'_>> {

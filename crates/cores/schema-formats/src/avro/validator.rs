@@ -6,6 +6,8 @@ use crate::encode_error::EncodeError;
 
 /// Limits the nesting of records, arrays and maps in a message, and with it the stack and the work for each byte.
 const DEPTH_MAX: usize = 128;
+/// The levels of records, arrays, maps and unions in a shallow type. One byte of a message can pass through all of them.
+const SHALLOW_DEPTH_MAX: usize = 12;
 /// Longer names of fields and keys of maps are shortened in errors.
 const NAME_CHARS_MAX: usize = 100;
 
@@ -63,6 +65,23 @@ impl Layout {
         }
     }
 
+    /// A recursive type is never shallow.
+    pub(super) fn is_shallow(&self, root: usize) -> bool {
+        // Each round adds the types with one more level.
+        let mut shallow = vec![false; self.nodes.len()];
+        for _ in 0..=SHALLOW_DEPTH_MAX {
+            let is_shallow = |node: usize| shallow.get(node) == Some(&true);
+            let next = self.nodes.iter().map(|node| match node {
+                Node::Record { fields, .. } => fields.iter().all(|field| is_shallow(field.node)),
+                Node::Union(branches) => branches.iter().all(|branch| is_shallow(branch.node)),
+                Node::Array(inner) | Node::Map(inner) => is_shallow(*inner),
+                _ => true,
+            });
+            shallow = next.collect();
+        }
+        shallow.get(root) == Some(&true)
+    }
+
     fn encoded_fields(&self, node: usize) -> Option<&[usize]> {
         self.encoded_fields.get(node)?.as_deref()
     }
@@ -89,7 +108,8 @@ struct Validator<'a> {
 }
 
 impl<'a> Validator<'a> {
-    fn value(&mut self, node: usize, depth: usize) -> Result<(), EncodeError> {
+    /// Records, arrays, maps and unions.
+    fn complex(&mut self, node: usize, depth: usize) -> Result<(), EncodeError> {
         match self.layout.nodes.get(node) {
             Some(Node::Record { .. } | Node::Array(_) | Node::Map(_)) if depth >= DEPTH_MAX => Err(
                 EncodeError::new(format!("the message has more than {DEPTH_MAX} levels of nesting")),
@@ -102,11 +122,13 @@ impl<'a> Validator<'a> {
                 let branch = self.choice(branches, "the union has no branch")?;
                 self.value(branch.node, depth)
             }
-            _ => self.scalar(node),
+            _ => Ok(()),
         }
     }
 
-    fn scalar(&mut self, node: usize) -> Result<(), EncodeError> {
+    /// Inlined, because a call takes longer than the check of most values.
+    #[inline(always)]
+    fn value(&mut self, node: usize, depth: usize) -> Result<(), EncodeError> {
         match self.layout.nodes.get(node) {
             Some(Node::Boolean) => {
                 if let [byte @ 2..=u8::MAX] = self.cursor.array()? {
@@ -125,16 +147,14 @@ impl<'a> Validator<'a> {
                 Some(len) => _ = self.cursor.take(len)?,
                 None => _ = self.cursor.bytes()?,
             },
-            Some(Node::Text) => _ = self.text()?,
+            Some(Node::Text) => _ = self.cursor.text()?,
             Some(Node::Enum(symbols)) => _ = self.choice(symbols, "the enum has no symbol")?,
-            Some(Node::Null | Node::Record { .. } | Node::Array(_) | Node::Map(_) | Node::Union(_))
-            | None => {}
+            Some(Node::Record { .. } | Node::Array(_) | Node::Map(_) | Node::Union(_)) => {
+                return self.complex(node, depth);
+            }
+            Some(Node::Null) | None => {}
         }
         Ok(())
-    }
-
-    fn text(&mut self) -> Result<&'a str, EncodeError> {
-        str::from_utf8(self.cursor.bytes()?).map_err(|_| EncodeError::new("the string is not valid UTF-8"))
     }
 
     fn choice<T>(&mut self, choices: &'a [T], missing: &str) -> Result<&'a T, EncodeError> {
@@ -170,10 +190,10 @@ impl<'a> Validator<'a> {
     fn map(&mut self, values: usize, depth: usize) -> Result<(), EncodeError> {
         self.blocks(|validator, count| {
             for _ in 0..count {
-                let key = validator.text()?;
+                let key = validator.cursor.text()?;
                 validator
                     .value(values, depth)
-                    .map_err(|error| inside(error, key))?;
+                    .map_err(|error| inside(error, &String::from_utf8_lossy(key)))?;
             }
             Ok(())
         })
@@ -199,6 +219,7 @@ impl<'a> Validator<'a> {
 }
 
 /// Keys come from the message and errors are logged, so control characters are escaped.
+#[cold]
 fn inside(error: EncodeError, name: &str) -> EncodeError {
     let name: String = name.escape_debug().take(NAME_CHARS_MAX).collect();
     error.inside(&name)

@@ -93,7 +93,7 @@ impl Validator<'_> {
                 self.message(nested(), &mut bytes, None, depth + 1)
             }
             (WireValue::Bytes(bytes), Type::String)
-                if field.features.checks_utf8 && str::from_utf8(bytes).is_err() =>
+                if field.features.checks_utf8 && !bytes.is_ascii() && str::from_utf8(bytes).is_err() =>
             {
                 Err(EncodeError::new("the string is not valid UTF-8"))
             }

@@ -1,15 +1,15 @@
 //! Requests at and beyond the limits.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use strom_config::{SchemaValidation, SubjectNameStrategy};
-use strom_records::{Batch, BatchBuilder, NewRecord};
+use strom_records::{Batch, BatchBuilder, NewRecord, RecordIter};
 
 use super::scenario::avro_record;
 use super::topic::Topic;
-use crate::{BatchIds, Record, Validator};
+use crate::{BatchIds, MemoryEstimate, Record, Validator};
 
 pub(super) fn register(topic: &mut Topic, subject: &str, request: &Value) -> u16 {
     let registered = topic.call(
@@ -37,39 +37,67 @@ pub(super) fn stored(subject: &str, version: u32, id: u32, schema: &Value) -> Re
     }
 }
 
-/// Validates a batch for the topic `t` whose values have these ids. Returns the reasons.
-fn violations(topic: &Topic, ids: impl IntoIterator<Item = u32>) -> Vec<String> {
+const PAYLOADS: SchemaValidation = SchemaValidation {
+    key: None,
+    value: Some(SubjectNameStrategy::Topic),
+    context: None,
+    checks_payload: true,
+    rejects: true,
+};
+
+/// Each value has one of these ids and a zero byte.
+fn records_with(ids: impl IntoIterator<Item = u32>) -> RecordIter {
     let mut batch = BatchBuilder::new();
     for id in ids {
-        let value = [[0].as_slice(), &id.to_be_bytes(), b"x"].concat();
+        let value = [[0].as_slice(), &id.to_be_bytes(), &[0]].concat();
         let record = NewRecord {
             value: Some(&value),
             ..NewRecord::default()
         };
         batch.push(&record).unwrap();
     }
-    let settings = SchemaValidation {
-        key: None,
-        value: Some(SubjectNameStrategy::Topic),
-        context: None,
-        checks_payload: true,
-        rejects: true,
-    };
-    let (batch, cache) = (
-        Batch::whole(batch.build().unwrap()).unwrap(),
-        RefCell::new(BTreeMap::new()),
-    );
+    let batch = Batch::whole(batch.build().unwrap()).unwrap();
+    batch.records(1 << 20).unwrap()
+}
+
+/// Validates a batch for the topic `t` whose values have these ids. Returns the reasons.
+fn violations(topic: &Topic, ids: impl IntoIterator<Item = u32>) -> Vec<String> {
+    let (mut records, mut reasons) = (records_with(ids), Vec::new());
+    let (settings, cache) = (PAYLOADS, RefCell::new(BTreeMap::new()));
     let mut ids = BatchIds::default();
-    let records = batch.records(1 << 20).unwrap();
     // A gateway can pause the check after any record.
-    let violations = records.filter_map(|record| {
-        let mut validator =
-            Validator::new(&topic.registry, &cache, "t", &settings).after(std::mem::take(&mut ids));
+    while let Some(record) = records.next_borrowed() {
+        let mut validator = Validator::new(&topic.registry, &cache, "t", &settings).after(ids);
         let violation = validator.validate(&record.unwrap()).err();
+        reasons.extend(violation.map(|violation| violation.reason));
         ids = validator.into_ids();
-        violation
-    });
-    violations.map(|violation| violation.reason).collect()
+    }
+    reasons
+}
+
+#[test]
+fn only_cached_and_shallow_schemas_are_used_without_a_reservation() {
+    let list =
+        json!({ "type": "record", "name": "L", "fields": [{ "name": "next", "type": ["null", "L"] }] });
+    let mut topic = Topic::new();
+    topic.append(stored("t-value", 1, 1, &fixed("F", 0)));
+    topic.append(stored("t-value", 2, 2, &list));
+    let (settings, cache) = (PAYLOADS, RefCell::new(BTreeMap::new()));
+    let reserves = |id: u32| {
+        let has_reserved = Cell::new(false);
+        let reserve = |_: MemoryEstimate| {
+            has_reserved.set(true);
+            true
+        };
+        let mut validator = Validator::new(&topic.registry, &cache, "t", &settings).within(&reserve);
+        let mut records = records_with([id]);
+        assert_eq!(
+            validator.validate(&records.next_borrowed().unwrap().unwrap()),
+            Ok(())
+        );
+        has_reserved.get()
+    };
+    assert_eq!([1, 1, 2, 2].map(reserves), [true, false, true, true]);
 }
 
 #[test]

@@ -172,13 +172,9 @@ fn produce(topic: &Topic, line: &str) -> String {
             headers: &headers,
         })
         .unwrap();
-    let record = Batch::whole(batch.build().unwrap())
-        .unwrap()
-        .records(1 << 20)
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap();
+    let batch = Batch::whole(batch.build().unwrap()).unwrap();
+    let mut records = batch.records(1 << 20).unwrap();
+    let record = records.next_borrowed().unwrap().unwrap();
     let strategy = match command.text("strategy").as_str() {
         "record" => SubjectNameStrategy::Record,
         "topic-record" => SubjectNameStrategy::TopicRecord,

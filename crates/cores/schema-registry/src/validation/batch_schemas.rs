@@ -70,13 +70,13 @@ impl<'a> BatchSchemas<'a> {
         }
         let (parsed, _) = self.parsed.get(&key).ok_or(NO_MEMORY)?;
         let schema = parsed.as_ref().as_ref().map_err(String::as_str)?;
-        // The other formats are checked without building a tree.
-        if matches!(schema, ValidSchema::Json(_))
-            && !reserve(self.memory() + MemoryEstimate::of_json(payload, RECORD_TOKENS_MAX))
-        {
-            return Err(NO_MEMORY);
-        }
-        Ok(schema)
+        let estimate = match schema {
+            ValidSchema::Avro(avro) if avro.is_shallow() => return Ok(schema),
+            // These are checked without building a tree, but even a short record can take long.
+            ValidSchema::Avro(_) | ValidSchema::Protobuf(_) => MemoryEstimate::default(),
+            ValidSchema::Json(_) => self.memory() + MemoryEstimate::of_json(payload, RECORD_TOKENS_MAX),
+        };
+        reserve(estimate).then_some(schema).ok_or(NO_MEMORY)
     }
 
     fn memory(&self) -> MemoryEstimate {

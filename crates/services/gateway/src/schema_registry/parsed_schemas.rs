@@ -18,12 +18,14 @@ pub(crate) struct ParsedSchemas {
     generations: Mutex<Generations>,
 }
 
+type Generation = BTreeMap<SchemaCacheKey, (ParsedSchema, MemoryPermit)>;
+
 #[derive(Default)]
 struct Generations {
     bytes_max: usize,
-    current: BTreeMap<SchemaCacheKey, (ParsedSchema, MemoryPermit)>,
+    current: Generation,
     current_bytes: usize,
-    previous: BTreeMap<SchemaCacheKey, (ParsedSchema, MemoryPermit)>,
+    previous: Generation,
 }
 
 impl ParsedSchemas {
@@ -39,16 +41,20 @@ impl ParsedSchemas {
 }
 
 impl Generations {
-    /// A schema that is larger than a generation is parsed again for each batch.
-    fn insert(&mut self, key: SchemaCacheKey, schema: ParsedSchema, memory: MemoryPermit) {
+    /// A schema that is larger than a generation is parsed again for each batch. Returns the evicted schemas. Freeing
+    /// them takes long, and the tasks of connections wait for the lock.
+    fn insert(&mut self, key: SchemaCacheKey, schema: ParsedSchema, memory: MemoryPermit) -> Generation {
+        let mut evicted = Generation::new();
         if memory.bytes() > self.bytes_max {
-            return;
+            return evicted;
         }
         if self.current_bytes + memory.bytes() > self.bytes_max {
-            (self.previous, self.current_bytes) = (std::mem::take(&mut self.current), 0);
+            evicted = std::mem::replace(&mut self.previous, std::mem::take(&mut self.current));
+            self.current_bytes = 0;
         }
         self.current_bytes += memory.bytes();
         self.current.insert(key, (schema, memory));
+        evicted
     }
 }
 
@@ -59,12 +65,13 @@ impl SchemaCache for ParsedSchemas {
             return Some(schema.clone());
         }
         let (schema, memory) = generations.previous.remove(key)?;
-        generations.insert(key.clone(), schema.clone(), memory);
+        let _evicted = generations.insert(key.clone(), schema.clone(), memory);
+        drop(generations);
         Some(schema)
     }
 
     fn insert(&self, key: SchemaCacheKey, schema: ParsedSchema, memory_bytes: usize) {
         let memory = self.memory.take(ENTRY_BYTES + memory_bytes);
-        self.generations.lock().insert(key, schema, memory);
+        let _evicted = self.generations.lock().insert(key, schema, memory);
     }
 }

@@ -164,3 +164,22 @@ fn the_depth_of_recursive_types_is_limited() {
     assert!(verdict(&tree, &[0, 2, 0].repeat(100_000)).ends_with(too_deep));
     assert!(verdict(&record("Endless", [json!("Endless")]), b"").ends_with(too_deep));
 }
+
+#[test]
+fn a_schema_with_few_levels_and_no_recursion_is_shallow() {
+    let is_shallow = |schema: &Value| valid(&[&schema.to_string()]).unwrap().is_shallow();
+    let arrays = |levels| (0..levels).fold(json!("int"), |items, _| array(&items));
+    assert!(is_shallow(&record("R", [json!("int"), arrays(11)])));
+    assert!(!is_shallow(&record("R", [json!("int"), arrays(12)])));
+    assert!(!is_shallow(&record("List", [json!(["null", "List"])])));
+}
+
+#[test]
+fn strings_and_keys_may_have_any_character() {
+    let map = json!({"type": "map", "values": "string"});
+    assert_eq!(verdict(&map, "\x02\x04é\x06aé\x00".as_bytes()), "ok");
+    assert_eq!(
+        verdict(&map, b"\x02\x04\xC3\xA9\x04a\xC3\x00"),
+        "é: the string is not valid UTF-8"
+    );
+}

@@ -1,5 +1,6 @@
 //! Validates the records of topics that require schemas, before they are sent to their leaders.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +27,14 @@ use crate::schema_registry::{RequestTime, Snapshot, Turn, TurnOutcome, WorkError
 
 /// A reply names at most this many records of a batch.
 const NAMED_RECORDS_MAX: usize = 10;
-/// The ids in an uncompressed batch of this size are checked in less time than a change of threads takes.
+/// An uncompressed batch of this size begins in its connection's task. A change of threads costs as much as its check.
 const SHORT_BATCH_BYTES_MAX: usize = 128 << 10;
+/// A request checks payloads in its connection's task for this long. Then it needs a worker thread.
+const IN_TASK_TIME_MAX: Duration = Duration::from_millis(1);
+/// Reading the clock takes as long as checking a short record, so it is read once for this many bytes.
+const BYTES_PER_CLOCK_READ: usize = 4 << 10;
+/// Each record counts with at least this size.
+const RECORD_BYTES_MIN: usize = 128;
 /// The work for one record is limited, but a request can have millions of them.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
 /// A compressed batch first gets memory for this multiple of its size, and twice as much whenever that is too little.
@@ -60,7 +67,8 @@ struct TopicRules {
     owner: WorkOwner,
     settings: SchemaValidation,
     decompressed_bytes_max: usize,
-    deadline: Mono,
+    /// When the validation of the request began.
+    began: Mono,
 }
 
 /// The invalid records of a batch.
@@ -106,7 +114,7 @@ fn validated_topic<'a>(
 pub(super) async fn validate(call: &Call, image: &Image, request: &ProduceRequest) -> RefusedBatches {
     let mut time = RequestTime::start_produce();
     let (mut refused, mut caught_up) = (RefusedBatches::default(), None);
-    let deadline = call.gateway.clock().mono() + REQUEST_TIME_MAX;
+    let began = call.gateway.clock().mono();
     for (topic_index, data) in request.topic_data.iter().enumerate() {
         let Some((topic, settings)) = validated_topic(call, image, data) else {
             continue;
@@ -120,7 +128,7 @@ pub(super) async fn validate(call: &Call, image: &Image, request: &ProduceReques
             name: topic.name.clone(),
             owner: WorkOwner::new(call.connection.login.client(), &topic.name),
             settings,
-            deadline,
+            began,
             decompressed_bytes_max: decompressed_bytes_max(max_message_bytes(
                 image,
                 &Layers::of_cluster(call, image),
@@ -178,7 +186,11 @@ impl TopicRules {
     }
 
     fn is_late(&self) -> bool {
-        self.gateway.clock().mono() > self.deadline
+        self.has_taken(REQUEST_TIME_MAX)
+    }
+
+    fn has_taken(&self, time: Duration) -> bool {
+        self.gateway.clock().mono() > self.began + time
     }
 
     /// Whether the registry's topic follows another cluster.
@@ -217,10 +229,11 @@ impl TopicRules {
             ids: BatchIds::default(),
             found: Violations::default(),
         };
-        if is_plain && records.len() <= SHORT_BATCH_BYTES_MAX && !self.settings.needs_parsed_schemas() {
-            return check
-                .resume(&|| false, &|_| true)?
-                .ok_or(ErrorCode::RequestTimedOut);
+        if is_plain
+            && records.len() <= SHORT_BATCH_BYTES_MAX
+            && let Some(violations) = check.begin_in_task()?
+        {
+            return Ok(violations);
         }
         let work = move |turn: &Turn| check.take_turn(turn);
         match self
@@ -280,6 +293,18 @@ impl Violations {
 }
 
 impl BatchCheck {
+    /// Checks records until one needs a reservation, which only a worker thread can make. `None` = a worker must continue.
+    fn begin_in_task(&mut self) -> Result<Option<Violations>, ErrorCode> {
+        let (rules, needs_worker) = (self.rules.clone(), Cell::new(false));
+        let is_over = || {
+            needs_worker.get() || rules.settings.needs_parsed_schemas() && rules.has_taken(IN_TASK_TIME_MAX)
+        };
+        self.resume(&is_over, &|_| {
+            needs_worker.set(true);
+            false
+        })
+    }
+
     fn take_turn(&mut self, turn: &Turn) -> TurnOutcome<Result<Violations, ErrorCode>> {
         let first_index = self.next_index;
         match self
@@ -299,7 +324,7 @@ impl BatchCheck {
         is_over: &dyn Fn() -> bool,
         reserve: Reserve<'_>,
     ) -> Result<Option<Violations>, ErrorCode> {
-        let Some(records) = self.records(reserve)? else {
+        let Some(mut records) = self.records(reserve)? else {
             return Ok(None);
         };
         let (rules, decompressed) = (&self.rules, MemoryEstimate::of_bytes(self.decompressed_bytes));
@@ -309,31 +334,38 @@ impl BatchCheck {
         let validator = Validator::new(&self.snapshot.registry, cache, &rules.name, &rules.settings);
         let validator = validator.after(std::mem::take(&mut self.ids));
         let mut validator = validator.until(&must_stop).within(&reserve_more);
-        let (first_index, mut searches) = (self.next_index, None);
-        for (index, record) in (0_i32..)
-            .zip(records)
-            .skip_while(|(index, _)| *index < first_index)
-        {
-            self.next_index = index;
+        for _ in 0..self.next_index {
+            records.next_borrowed();
+        }
+        let (mut searches, mut unclocked_bytes) = (None, 0);
+        while let Some(record) = records.next_borrowed() {
+            let record = record.as_ref().map_err(|_| unreadable(&self.batch))?;
             let has_searched = searches.replace(validator.searches()) != Some(validator.searches());
-            if (has_searched || rules.settings.needs_parsed_schemas()) && must_stop() {
-                self.ids = validator.into_ids();
-                return Ok(None);
+            if rules.settings.needs_parsed_schemas() {
+                unclocked_bytes += record.size.max(RECORD_BYTES_MIN);
             }
-            if let Err(violation) = validator.validate(&record.map_err(|_| unreadable(&self.batch))?) {
+            if has_searched || unclocked_bytes >= BYTES_PER_CLOCK_READ {
+                unclocked_bytes = 0;
+                if must_stop() {
+                    self.ids = validator.into_ids();
+                    return Ok(None);
+                }
+            }
+            if let Err(violation) = validator.validate(record) {
                 if must_stop() {
                     self.ids = validator.into_ids();
                     return Ok(None);
                 }
                 self.found.count += 1;
                 self.found.lacks_schema |= violation.lacks_schema;
-                self.found.first.push((index, violation));
+                self.found.first.push((self.next_index, violation));
             }
             // A rejected batch needs no more reasons, and each one can cost a search for its id.
             if self.found.first.len() == NAMED_RECORDS_MAX && rules.settings.rejects {
                 break;
             }
             self.found.first.truncate(NAMED_RECORDS_MAX);
+            self.next_index += 1;
         }
         match self.found.count > 0 && self.batch.verify_crc().is_err() {
             true => Err(ErrorCode::CorruptMessage),
@@ -344,7 +376,7 @@ impl BatchCheck {
     /// `None` = there is no memory to decompress them.
     fn records(&mut self, reserve: Reserve<'_>) -> Result<Option<RecordIter>, ErrorCode> {
         let bytes_max = self.rules.decompressed_bytes_max;
-        while reserve(MemoryEstimate::of_bytes(self.decompressed_bytes)) {
+        while self.decompressed_bytes == 0 || reserve(MemoryEstimate::of_bytes(self.decompressed_bytes)) {
             let limit = match self.decompressed_bytes {
                 0 => bytes_max,
                 reserved => reserved,
