@@ -12,7 +12,6 @@ const EXCEPTIONS: &[&str] = &[
     "crates/io/log/src/storage/auxiliary.rs",
     "crates/io/log/src/storage/disk.rs",
     "crates/io/log/src/storage/disk_file.rs",
-    "crates/io/log/src/storage/removed_file.rs",
     "crates/io/log/src/trash/destruction.rs",
     "crates/io/object-store/src/cache/folder.rs",
     "crates/io/object-store/src/deletion.rs",

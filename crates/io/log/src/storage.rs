@@ -9,7 +9,6 @@ mod disk_file;
 mod durable;
 #[cfg(any(test, feature = "fault-storage"))]
 mod fault;
-mod removed_file;
 mod socket_sender;
 mod stall_detector;
 mod sync_outcome;
@@ -31,7 +30,6 @@ pub use durable::DurableFile;
 use durable::SyncAfterWrite;
 #[cfg(any(test, feature = "fault-storage"))]
 pub use fault::FaultStorage;
-pub(crate) use removed_file::keep_contents;
 use uncached::DropAfterRead;
 pub use uncached::UncachedFile;
 

@@ -10,7 +10,6 @@ use strom_records::Batch;
 
 use super::Fault;
 use crate::batch_reader::{BatchReader, ReadFault};
-use crate::storage::keep_contents;
 
 const PIECE_BYTES: usize = 1 << 20;
 
@@ -33,9 +32,7 @@ pub struct Batches {
 
 impl Batches {
     pub(super) fn open(path: &Path) -> Result<Self, Fault> {
-        let opened = File::open(path)
-            .and_then(keep_contents)
-            .and_then(|file| Ok((file.metadata()?.len(), file)));
+        let opened = File::open(path).and_then(|file| Ok((file.metadata()?.len(), file)));
         let (len, file) = opened.map_err(|error| Fault::io(path, 0, &error))?;
         Ok(Batches {
             path: path.to_owned(),

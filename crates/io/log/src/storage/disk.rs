@@ -12,12 +12,11 @@ use rustix::fs::FlockOperation;
 use super::dirty_files::DirtyFiles;
 use super::disk_file::DiskFile;
 use super::durable::{DirectFile, DurableFile, SyncAfterWrite};
-use super::removed_file::{RemovedFile, keep_contents, large_files};
 use super::socket_sender::SocketSender;
 use super::stall_detector::StallDetector;
 use super::uncached::{DirectReader, DropAfterRead, UncachedFile};
 use super::whole_sync::{SyncHandles, WholeSync, for_each_file};
-use super::{DirEntry, Storage, StorageFile, StorageLock, ignore_missing};
+use super::{DirEntry, Storage, StorageFile, StorageLock};
 
 /// A directory tree on a local file system.
 #[derive(Debug)]
@@ -106,7 +105,7 @@ impl Storage for DiskStorage {
             opened => opened?,
         };
         Ok(Arc::new(DiskFile::new(
-            keep_contents(file)?,
+            file,
             self.changes.clone(),
             self.stalls.clone(),
             self.sender.clone(),
@@ -188,22 +187,15 @@ impl Storage for DiskStorage {
 
     #[expect(clippy::disallowed_methods, reason = "implements the call")]
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        let large = RemovedFile::open(path);
         std::fs::remove_file(path)?;
         self.changes.forget_removed();
         self.record_name(path);
-        if let Some(large) = large {
-            large.free();
-        }
         Ok(())
     }
 
     #[expect(clippy::disallowed_methods, reason = "implements the call")]
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         self.changes.forget_dir(path);
-        for file in large_files(path) {
-            ignore_missing(self.remove_file(&file))?;
-        }
         std::fs::remove_dir_all(path)?;
         self.changes.forget_removed();
         self.record_name(path);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rustix::fs::OFlags;
 
-use super::{StorageFile, keep_contents};
+use super::StorageFile;
 
 /// The alignment of direct reads, in the file and in memory. No disk requires more.
 const BLOCK_BYTES: usize = 4096;
@@ -43,7 +43,7 @@ impl DirectReader {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         let flags = OFlags::DIRECT.bits().cast_signed();
         let file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
-        keep_contents(file).map(DirectReader)
+        Ok(DirectReader(file))
     }
 }
 
