@@ -53,7 +53,7 @@ pub(crate) fn lost_contact(report: &LinkReport) -> String {
     let bad = report
         .problems
         .iter()
-        .filter(|problem| problem.state() != State::Bypassed);
+        .filter(|problem| !matches!(problem.state(), State::Bypassed | State::Flapping));
     let mut endpoints = bad.filter_map(|problem| Some(&problem.peer.as_ref()?.endpoint));
     let named = endpoints.by_ref().take(PEERS_NAMED_MAX).join(", ");
     let cause = "no contact with a broker that has a lease";

@@ -25,6 +25,8 @@ pub(super) struct CatchUp<'a> {
     lags: BTreeMap<i32, &'a FollowerLag>,
     /// What limits these leaders and the follower, with the broker of each limit.
     throttles: Vec<(i32, &'a ReplicationThrottle)>,
+    /// Of all brokers. A new rate for the cluster must not slow down one with a higher default.
+    reassignment_rate_max: u64,
 }
 
 impl<'a> CatchUp<'a> {
@@ -44,7 +46,15 @@ impl<'a> CatchUp<'a> {
             };
             throttles.extend(status.throttles.iter().filter(applies).map(|one| (id, one)));
         }
-        CatchUp { lags, throttles }
+        let all = reports(facts).flat_map(|(_, status)| &status.throttles);
+        let rates = all
+            .filter(|one| one.key == REASSIGNMENT_RATE)
+            .map(|one| one.bytes_per_second);
+        CatchUp {
+            lags,
+            throttles,
+            reassignment_rate_max: rates.max().unwrap_or(0),
+        }
     }
 
     /// The leaders take turns under the follower's throttle, so progress with one of them is enough.
@@ -101,9 +111,10 @@ impl<'a> CatchUp<'a> {
             .iter()
             .filter(|(_, one)| one.bytes_per_second < rate);
         let commands = lower.filter_map(|(id, one)| match one.key.as_str() {
-            REASSIGNMENT_RATE => one
-                .is_exceeded
-                .then(|| format!("strom config alter --broker-defaults --set {REASSIGNMENT_RATE}={rate}")),
+            REASSIGNMENT_RATE => one.is_exceeded.then(|| {
+                let rate = rate.max(self.reassignment_rate_max);
+                format!("strom config alter --broker-defaults --set {REASSIGNMENT_RATE}={rate}")
+            }),
             key => Some(format!(
                 "strom config alter --broker {id} --set {}={rate}",
                 quoted(key)

@@ -25,13 +25,15 @@ pub(super) fn reports(facts: &Facts) -> impl Iterator<Item = (&NodeDescription, 
     facts.statuses().filter(|(node, _)| is_reporting(node))
 }
 
-/// The problem that each node has with its link to a peer. Leaves out the nodes that may not know it yet.
+/// The problem that each node has with its link to a peer. Leaves out the nodes that may not know it yet. A peer
+/// answers on a flapping link, so that counts as none.
 pub(super) fn links_to(facts: &Facts, is_peer: impl Fn(&LinkPeer) -> bool) -> Vec<Option<&LinkProblem>> {
     let settled = reports(facts).filter(|(_, status)| status.uptime_ms >= NOTICED_MS);
     let links = settled.filter_map(|(_, status)| {
         let mut problems = status.link_problems.iter();
         let problem = problems.find(|problem| problem.peer.as_ref().is_some_and(&is_peer));
-        (problem.is_some() || status.link_problems.len() < LINK_PROBLEMS_MAX).then_some(problem)
+        (problem.is_some() || status.link_problems.len() < LINK_PROBLEMS_MAX)
+            .then_some(problem.filter(|problem| problem.state() != LinkState::Flapping))
     });
     links.collect()
 }

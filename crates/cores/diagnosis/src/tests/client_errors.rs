@@ -84,6 +84,13 @@ fn a_deletion_that_waits_for_a_restore_point_is_no_outage() {
         )]
     );
 
+    let mut hanging = facts.clone();
+    status(&mut hanging, 3).client_problems[0].waited_ms = 35_000;
+    assert_eq!(
+        causes(&hanging),
+        [format!("Failure: {failed}, and the cause is unknown")]
+    );
+
     // Restore points also wait for brokers without a replica of the topic.
     slow_disk(&mut facts, 2);
     assert_eq!(causes(&facts), ["Warning: The disk of broker 2 is slow"]);

@@ -252,6 +252,16 @@ fn a_flapping_link_is_a_warning() {
 }
 
 #[test]
+fn flapping_links_to_a_controller_are_no_restart() {
+    let mut facts = cluster(3);
+    report(&mut facts, &[0, 1, 2, 3], &[CONTROLLER], Flapping, "");
+    assert_eq!(
+        causes(&facts),
+        ["Warning: Controller 9000 or its network is unstable"]
+    );
+}
+
+#[test]
 fn a_stalled_disk_has_one_finding() {
     let mut facts = cluster(3);
     report(&mut facts, &[0, 2, 3], &[1], StalledDisk, "");

@@ -204,6 +204,25 @@ fn a_throttle_that_holds_back_a_restarted_broker_is_quoted_and_raised_at_both_en
 }
 
 #[test]
+fn raising_the_rate_of_moves_slows_down_no_larger_broker() {
+    let mut facts = healthy();
+    lag(&mut facts, 30_000, true);
+    let moving = MoveFacts {
+        replicas: 2,
+        copying: vec![2],
+    };
+    facts.moves.insert(TopicPartition::new("orders", 0), moving);
+    for (broker, mib) in [(0, 50), (1, 400), (2, 50)] {
+        let throttle = &mut status(&mut facts, broker).throttles[0];
+        (throttle.key, throttle.bytes_per_second) = ("strom.reassignment.rate".to_owned(), mib << 20);
+    }
+    assert_eq!(
+        diagnose(&facts).remove(0).command.unwrap(),
+        "strom config alter --broker-defaults --set strom.reassignment.rate=419430400"
+    );
+}
+
+#[test]
 fn a_move_is_unhealthy_only_while_it_raises_the_replication_factor() {
     for (replicas, is_ordinary) in [(2, true), (3, false)] {
         let mut facts = healthy();

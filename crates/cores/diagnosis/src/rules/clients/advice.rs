@@ -11,8 +11,9 @@ pub(super) fn explanation(error: ErrorCode) -> Option<(&'static str, &'static st
 /// The explanation for deletions that are late or time out in a cluster with backups.
 pub(super) const PENDING_DELETION: (&str, &str) = (
     "deletions wait for a restore point",
-    "Repeat the request with a timeout above strom.backup.interval.ms. A topic is deleted without that, as soon as its \
-     open transactions have ended and a restore point has its records.",
+    "A topic is deleted as soon as its open transactions have ended and a restore point has its records. DeleteRecords \
+     waits for up to 25 s, and then deletes only what the backup has. After such a timeout, repeat it with the same \
+     offsets.",
 );
 
 /// Whether a consumer with this error cannot be a member of its group.

@@ -16,6 +16,8 @@ use crate::rules::mirrors::waiting_groups;
 const START_MS_MAX: u64 = 15_000;
 /// Errors that continue for longer after a loss have another cause.
 const LOSS_DELAY_MS_MAX: u64 = 30_000;
+/// A leader waits for a restore point for 25 s at most, so a longer wait has another cause.
+const DELETE_RECORDS_WAIT_MS_MAX: u64 = 30_000;
 
 /// What a request depends on.
 struct RequestPath<'a> {
@@ -44,7 +46,11 @@ pub(super) fn waits_for_restore_point(facts: &Facts, problem: &ClientProblem) ->
         facts.nodes.restore_point_age_ms.is_some() || facts.nodes.restore_point_obstacle.is_some();
     has_backups
         && matches!(error_of(problem), None | Some(ErrorCode::RequestTimedOut))
-        && ["DeleteTopics", "DeleteRecords"].contains(&problem.operation.as_str())
+        && match problem.operation.as_str() {
+            "DeleteTopics" => true,
+            "DeleteRecords" => problem.waited_ms < DELETE_RECORDS_WAIT_MS_MAX,
+            _ => false,
+        }
 }
 
 /// The index of the most severe finding that explains the problem.
