@@ -41,6 +41,10 @@ impl ParsedSchemas {
 }
 
 impl Generations {
+    fn has_room_for(&self, memory: &MemoryPermit) -> bool {
+        self.current_bytes + memory.bytes() <= self.bytes_max
+    }
+
     /// A schema that is larger than a generation is parsed again for each batch. Returns the evicted schemas. Freeing
     /// them takes long, and the tasks of connections wait for the lock.
     fn insert(&mut self, key: SchemaCacheKey, schema: ParsedSchema, memory: MemoryPermit) -> Generation {
@@ -48,7 +52,7 @@ impl Generations {
         if memory.bytes() > self.bytes_max {
             return evicted;
         }
-        if self.current_bytes + memory.bytes() > self.bytes_max {
+        if !self.has_room_for(&memory) {
             evicted = std::mem::replace(&mut self.previous, std::mem::take(&mut self.current));
             self.current_bytes = 0;
         }
@@ -64,9 +68,14 @@ impl SchemaCache for ParsedSchemas {
         if let Some((schema, _)) = generations.current.get(key) {
             return Some(schema.clone());
         }
-        let (schema, memory) = generations.previous.remove(key)?;
-        let _evicted = generations.insert(key.clone(), schema.clone(), memory);
-        drop(generations);
+        let (schema, memory) = generations.previous.get(key)?;
+        let schema = schema.clone();
+        // The task of a connection may be the caller, so this must not evict a generation.
+        if generations.has_room_for(memory)
+            && let Some((_, memory)) = generations.previous.remove(key)
+        {
+            generations.insert(key.clone(), schema.clone(), memory);
+        }
         Some(schema)
     }
 

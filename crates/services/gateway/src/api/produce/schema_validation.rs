@@ -31,6 +31,8 @@ const NAMED_RECORDS_MAX: usize = 10;
 const SHORT_BATCH_BYTES_MAX: usize = 128 << 10;
 /// A request checks payloads in its connection's task for this long. Then it needs a worker thread.
 const IN_TASK_TIME_MAX: Duration = Duration::from_millis(1);
+/// A longer payload needs a worker thread, because the clock is only read between records.
+const IN_TASK_RECORD_BYTES_MAX: usize = 16 << 10;
 /// Reading the clock takes as long as checking a short record, so it is read once for this many bytes.
 const BYTES_PER_CLOCK_READ: usize = 4 << 10;
 /// Each record counts with at least this size.
@@ -343,6 +345,10 @@ impl BatchCheck {
             let has_searched = searches.replace(validator.searches()) != Some(validator.searches());
             if rules.settings.needs_parsed_schemas() {
                 unclocked_bytes += record.size.max(RECORD_BYTES_MIN);
+                if record.size > IN_TASK_RECORD_BYTES_MAX {
+                    // If this fails, `must_stop` ends the loop.
+                    reserve_more(MemoryEstimate::default());
+                }
             }
             if has_searched || unclocked_bytes >= BYTES_PER_CLOCK_READ {
                 unclocked_bytes = 0;
