@@ -1,6 +1,8 @@
 //! The runtime for requests to the object store. Hashing and encrypting a part keeps a thread busy for tens of
 //! milliseconds, which producers and replication must not wait for.
 
+use std::time::Duration;
+
 use strom_settings::cores;
 use tokio::runtime::{Builder, Handle, Runtime};
 
@@ -9,9 +11,9 @@ use crate::error::BrokerError;
 /// Parts that uploads send in parallel may use the process's memory divided by this number.
 const PARALLEL_PARTS_SHARE: u64 = 32;
 const PARALLEL_PARTS_BYTES_MAX: u64 = 2 << 30;
-/// The limit of blocking threads on a small machine. Each request to a `file://` store takes one, and each thread keeps
-/// its own heap.
-const BLOCKING_THREADS_MIN: usize = 16;
+/// A cleanup of a `file://` store starts many blocking threads, each with its own heap. They take turns, so with Tokio's
+/// default of 10 s, the regular uploads keep all of them alive.
+const IDLE_THREAD_LIFETIME: Duration = Duration::from_secs(1);
 
 /// The memory for all parts beyond the first of each upload.
 pub(super) fn parallel_part_bytes(memory_bytes: u64) -> usize {
@@ -34,7 +36,7 @@ impl RemoteRuntime {
     fn for_cores(cores: usize) -> Result<Self, BrokerError> {
         let runtime = Builder::new_multi_thread()
             .worker_threads((cores / 2).max(1))
-            .max_blocking_threads((cores * 4).max(BLOCKING_THREADS_MIN))
+            .thread_keep_alive(IDLE_THREAD_LIFETIME)
             .thread_name("remote-log")
             .enable_all()
             .build()
