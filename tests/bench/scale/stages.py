@@ -165,6 +165,7 @@ class ProcessProbe:
         jobs = {thread: seconds * self._job_share(thread) for thread, seconds in times.items()}
         serial, pooled = max(times[thread] - jobs[thread] for thread in times), sum(jobs.values())
         yield Stage("thread", f"{WRITER}, with jobs on {self.writers} cores", serial + pooled / self.writers)
+        yield Stage("part", f"{WRITER}, busiest thread on this machine", max(times.values()))
         yield Stage("part", f"{WRITER}, serial work", serial)
         yield Stage("part", f"{WRITER}, all jobs", pooled)
 

@@ -96,6 +96,7 @@ class Cost(Check):
 
     def steady_ends(self) -> None:
         run, used, work = self.run, self.counters() - self.before, self.work(self.began)
+        work.earlier_increments = min(self.earlier_increments, used["requests.GET increments"])
         # A manifest lists all segments, and is written after each one. With tiny segments, it is larger than they are.
         usage = Usage(used["bytes_in"] - used["bytes_in.manifests"], used["bytes_out"], used["requests"], used["read"])
         run.log(f"{usage} for {work}")
@@ -127,7 +128,6 @@ class Cost(Check):
             return work
         work.restore_points = 1 + seconds / run.seconds("strom.backup.interval.ms")
         work.cleanups = 1 + seconds / run.seconds("strom.internal.backup.cleanup.interval.ms")
-        work.earlier_increments = self.earlier_increments
         rounds = 2 + seconds // run.seconds("strom.internal.backup.copy.interval.ms")
         work.copies = rounds * (3 + sum(topic.partitions for topic in compacted))
         work.copied_bytes = rounds * size
