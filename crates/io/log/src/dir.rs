@@ -213,7 +213,8 @@ impl LogDir {
         let period = self.shared.appended_bytes() / (self.shared.config.page_cache_bytes_max / 2).max(1);
         let period = u32::try_from(period).unwrap_or(u32::MAX);
         for (log, offset) in &logs {
-            log.age_caches(*offset, period);
+            let released = log.state.lock().age_caches(*offset, period);
+            drop(released);
         }
         let lenders = if self.shared.config.lends_ranges {
             logs

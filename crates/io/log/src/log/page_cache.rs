@@ -22,15 +22,6 @@ impl Log {
             file.start_write_back(end.saturating_sub(bytes)..end);
         }
     }
-
-    /// Frees the producer states that no truncation needs any more, and begins a `period` of [`RecentRecords`].
-    pub(crate) fn age_caches(&self, high_watermark: Offset, period: u32) {
-        let mut state = self.state.lock();
-        let end = state.offsets.end;
-        state.reads.recent.advance(period, end);
-        let released = state.release_recent_producers(high_watermark);
-        drop((state, released));
-    }
 }
 
 /// Estimates which records are still in the page cache. It holds the directory's latest writes, so time is counted in

@@ -109,8 +109,10 @@ impl LogState {
         }
     }
 
-    /// See [`RecentProducers::release`].
-    pub(crate) fn release_recent_producers(&mut self, high_watermark: Offset) -> Vec<RecentState> {
+    /// Begins a `period` of the recent records, and returns the producer states that no truncation needs any more. Drop
+    /// them outside the lock.
+    pub(crate) fn age_caches(&mut self, high_watermark: Offset, period: u32) -> Vec<RecentState> {
+        self.reads.recent.advance(period, self.offsets.end);
         self.recent_producers.release(high_watermark, self.offsets.end)
     }
 }
