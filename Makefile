@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help setup setup-prebuilt run cluster image package release check lint fmt doc docs bench bench-kafka bench-scale clean
+.PHONY: help setup setup-prebuilt run cluster image package release release-check check lint fmt doc docs bench bench-kafka bench-scale clean
 .PHONY: compat chaos chaos-deletions drill upgrade containers tutorial soak sim sim-claims
 .PHONY: test test-rust test-programs test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
 
@@ -33,6 +33,9 @@ package: ## Build a Debian package and a tar archive in target/package (ARCH=amd
 
 release: ## Build and test the packages, the image and the chart for amd64 and arm64 in target/dist
 	@scripts/release
+
+release-check: ## Run all checks of a release that have not passed yet. ARGS=--list shows their states
+	@exec scripts/release-check $(ARGS)
 
 check: setup-prebuilt ## Format and lint the code, and run the tests that belong to your change
 	@scripts/check
@@ -74,13 +77,14 @@ sim: setup-prebuilt ## Run the deterministic simulator with SEEDS seeds (default
 sim-claims: setup-prebuilt ## Check that the simulator finds all mutants that it claims to find
 	@cargo sim --claims
 
-lint: setup-prebuilt ## Check formatting, clippy, dependencies, shell scripts, Python and workflows
+lint: setup-prebuilt ## Check formatting, clippy, dependencies, shell scripts, Python and workflows, and test scripts/release-check
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --features strom-containers/docker --locked -- -D warnings
 	@scripts/lint-dependencies
 	@scripts/lint-shell
 	@scripts/lint-python
 	@scripts/lint-workflows
+	@tests/release-check/run
 
 fmt: ## Format the code
 	cargo fmt --all
