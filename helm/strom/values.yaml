@@ -45,7 +45,7 @@ zones:
 schemaRegistry:
   enabled: false
 
-# Object store for tiered storage (docs/operating/tiered-storage.md) and backups.
+# Object store for tiered storage and backups (docs/operating/object-store.md).
 objectStore:
   # s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX
   url: ""
@@ -55,7 +55,7 @@ objectStore:
   # empty if the brokers get a cloud role from broker.serviceAccountAnnotations.
   existingSecret: ""
 
-# Continuous backup of the whole cluster to the object store. docs/operating/backups.md describes how to restore it.
+# Continuous backup of the whole cluster to the object store. docs/operating/restoring.md describes how to restore it.
 backup:
   enabled: false
   # Time between two restore points.

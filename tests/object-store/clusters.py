@@ -1,4 +1,4 @@
-"""Follows docs/operating/backups.md with real processes and a real S3 server, also with bad input."""
+"""Follows docs/operating/backups.md and docs/operating/restoring.md with real processes and a real S3 server, also with bad input."""
 
 import contextlib
 import datetime

@@ -2,7 +2,7 @@
 //! they agree with each other.
 //!
 //! The rules run from the cluster to its clients. A rule adds its problem as a symptom to an earlier finding if that
-//! explains it, and only otherwise as a finding of its own. `docs/operating/findings.md` lists the limits.
+//! explains it, and only otherwise as a finding of its own. `OVERVIEW.md` lists the limits.
 
 mod facts;
 mod finding;
