@@ -2,7 +2,7 @@
 //!
 //! An append passes several threads and processes, each of which is busy for 20 to 40 µs. If the processors are busy
 //! with other work, most of its time is spent waiting for one. Both requests shorten this time
-//! (docs/concepts/performance.md):
+//! (docs/deploying/tuning.md):
 //!
 //! - By default, a running thread keeps its processor for a time slice of 3 ms. Since Linux 6.12, a thread that has
 //!   requested short slices may run immediately.
