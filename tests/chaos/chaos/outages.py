@@ -24,8 +24,10 @@ def two_down(context):
     topic = context.topic("two-down")
     cluster.create_topic(topic, 3)
     probe = Probe(cluster.gateway_address(0), timeout=8)
-    for partition in range(3):
-        expect("the first record was not acknowledged", probe.produce(topic, partition, b"a:0:0:")[0] == 0)
+    # A leader below min.insync.replicas keeps the high watermark that it knew as a follower. The second record brings it.
+    for value in (b"a:0:0:", b"second:0:0:"):
+        for partition in range(3):
+            expect("a record was not acknowledged", probe.produce(topic, partition, value)[0] == 0)
     figures = _two_brokers(context, cluster, topic, probe)
     return figures | _two_controllers(context, cluster, topic, probe)
 
