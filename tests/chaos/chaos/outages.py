@@ -7,7 +7,7 @@ import time
 from confluent_kafka import KafkaException
 
 from chaos.cluster import ScenarioFailed, wait_for
-from chaos.timing import Probe, led_by, wait_leader_on_each_broker, writable_after
+from chaos.timing import REJOIN_AFTER_PAUSE_S, Probe, led_by, wait_leader_on_each_broker, writable_after
 
 NOT_ENOUGH_REPLICAS = (19, 20)
 
@@ -150,7 +150,7 @@ def _one_pause(context, cluster, topic, rng, seen, acked, number):
         thread.join(40)
     _check_responses(cluster, topic, partition, responses, acked, seen, new_leader_offset, resumed[0])
     seen["tries"] += 1
-    cluster.wait_in_sync(topic)
+    cluster.wait_in_sync(topic, REJOIN_AFTER_PAUSE_S)
     return takeover_s
 
 

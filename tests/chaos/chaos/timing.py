@@ -11,6 +11,9 @@ from chaos.load import Load
 from chaos.scenarios import check_history
 from harness import wire
 
+# A paused broker is demoted. After relapses, it stays out of the ISRs for a minute.
+REJOIN_AFTER_PAUSE_S = 120
+
 
 def percentiles(values):
     """Returns p50, p99 (nearest rank) and the maximum of a list of seconds, in milliseconds."""
@@ -146,6 +149,7 @@ def broker_pauses(context, cluster, topic, count):
         finally:
             cluster.resume("broker", broker)
         context.log(f"broker pause {number + 1}: writable after {writable[-1]:.2f} s")
+        cluster.wait_in_sync(topic, REJOIN_AFTER_PAUSE_S)
     return {"broker_pause_writable": percentiles(writable)}
 
 
