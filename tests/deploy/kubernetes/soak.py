@@ -1,4 +1,4 @@
-"""Installs release 0.3 with values-production.yaml, backups and a steady load. Upgrades it, rolls back, upgrades again and
+"""Installs release 0.4 with values-production.yaml, backups and a steady load. Upgrades it, rolls back, upgrades again and
 raises the feature level. Then deletes pods for an hour, and restores the last backup into a new cluster.
 
 One pod of each kind is never deleted, so that a leak can show in its memory and open files. The object store runs on this
@@ -25,7 +25,7 @@ from harness import s3
 RECORDS_PER_SECOND, RECORD_BYTES = 200, 1000
 # Between the recovery from one deletion and the next.
 PAUSE = 20
-LEVELS = (8, 9)
+LEVELS = (9, 10)
 TOLERANCES = {"MiB": growth.MEMORY_MIB, "open files": growth.OPEN_FILES}
 
 
