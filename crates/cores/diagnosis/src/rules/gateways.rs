@@ -124,7 +124,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     let is_explained = findings.iter().skip(before).any(|one| one.kind == HangingGateway);
     match (&facts.unreachable, findings.get_mut(before)) {
         (Some(_), _) if is_explained => {}
-        (Some(error), _) => findings.push(unreachable(error)),
+        (Some(error), _) => findings.push(unreachable(facts, error)),
         (None, _) if others.is_empty() => {}
         (None, Some(gateway)) => {
             gateway.symptoms.push(format!(
@@ -260,14 +260,26 @@ fn problem_age_ms(node: &NodeDescription, status: &NodeStatus) -> Option<u64> {
     Some(reported_ms.saturating_add(node.reported_ms_ago))
 }
 
-fn unreachable(error: &str) -> Finding {
+fn unreachable(facts: &Facts, error: &str) -> Finding {
+    let mut ports = facts.admin_ports.iter();
+    if let Some((address, reason)) = ports.find_map(|port| Some((&port.address, port.not_ready.first()?))) {
+        let cause =
+            format!("The cluster cannot be reached, and the node at {address} is not ready ({reason})");
+        return Finding::new(Failure, Unreachable, Subject::Cluster, cause)
+            .evidence(sentence(error))
+            .advice(
+                "Check that the controllers and the brokers run, and that this node can reach them. A gateway opens its ports \
+                 when it has contact again.",
+            )
+            .command("strom cluster doctor");
+    }
     let cause = "The cluster cannot be reached from this machine";
     Finding::new(Failure, Unreachable, Subject::Cluster, cause)
         .evidence(sentence(error))
         .evidence("Whether other clients can reach it is unknown.")
         .advice(
             "Check that the gateways run, and check the address and the login of this tool. A gateway that has lost its cluster \
-             closes its ports. To see why, run `strom cluster doctor --admin HOST:9644` with its admin port.",
+             closes its ports. To see why, add `--admin HOST:9644` with its admin port.",
         )
         .command("strom cluster doctor")
 }

@@ -139,7 +139,7 @@ fn unfinished_upgrade(facts: &Facts, name: &str) -> Option<Finding> {
                  downgrade is possible until the level is raised.",
             ),
             false => finding
-                .advice("Raise it when all nodes are upgraded. A downgrade is not possible afterwards.")
+                .advice("Raise it when all nodes are upgraded. It can be lowered again until a new feature is used.")
                 .command("strom features upgrade"),
         }
     })

@@ -216,7 +216,13 @@ fn an_admin_port_says_why_the_cluster_cannot_be_reached() {
         ["Failure: The cluster cannot be reached from this machine"]
     );
     facts.admin_ports.push(process("b:1", &["no answer from c:2"]));
-    assert_eq!(causes(&facts)[1], "Warning: The node at b:1 is not ready");
+    assert_eq!(
+        causes(&facts),
+        [
+            "Failure: The cluster cannot be reached, and the node at b:1 is not ready (no answer from c:2)",
+            "Warning: The node at b:1 is not ready"
+        ]
+    );
     assert_eq!(diagnose(&facts)[1].evidence, ["No answer from c:2."]);
 }
 

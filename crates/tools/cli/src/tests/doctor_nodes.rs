@@ -141,6 +141,32 @@ fn http_date_of(seconds: i64) -> String {
 }
 
 #[tokio::test]
+async fn health_asks_the_admin_ports_only_if_no_gateway_answers() {
+    let status = r#"{"not_ready": ["gateway: no answer in time from broker-1:9093"]}"#;
+    let admin = admin_server("# EOF\n", status, 0).await;
+    let folder = tempfile::tempdir().unwrap();
+    let token = folder.path().join("token");
+    fs::write(&token, "open sesame\n").unwrap();
+    let line = format!(
+        "cluster health -o json --admin {admin} --admin-token-file {}",
+        token.display()
+    );
+
+    let broker = ScriptedCluster::healthy().start().await;
+    let ran = strom(&broker.address, &line, "").await;
+    assert!(!ran.out.contains("broker-1:9093"), "{}", ran.out);
+
+    // A bound socket that does not listen refuses connections.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address = closed.local_addr().unwrap().to_string();
+    let ran = strom(&address, &format!("{line} --timeout 1s"), "").await;
+    assert_eq!(ran.code, ExitCode::Unhealthy);
+    let cause = format!("the node at {admin} is not ready (gateway: no answer in time from broker-1:9093)");
+    assert!(ran.out.contains(&cause), "{}", ran.out);
+}
+
+#[tokio::test]
 async fn nodes_near_their_limits_are_found() {
     let metrics = |version: &str, open: u32, used: u32| {
         format!(

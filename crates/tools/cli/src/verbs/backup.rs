@@ -19,7 +19,7 @@ Examples:
   strom backup list --from s3://my-bucket/strom
   strom backup verify --config server.properties --time 2026-12-22T14:02:00Z
 
-Credentials come from the environment, as for the brokers. docs/operating/backups.md describes how to restore a topic or a cluster.";
+Credentials come from the environment, as for the brokers. docs/operating/restoring.md describes how to restore a topic or a cluster.";
 
 /// Show, verify and delete backups in an object store, also if the cluster is lost
 #[derive(Args, Clone, Debug)]

@@ -85,7 +85,8 @@ class Diagnosis(Check):
 
     def findings(self, gateways: list[Node]) -> list[Finding]:
         addresses = ",".join(map(self.run.nodes.gateway_address, gateways))
-        return strom(self.run, "cluster", "health", "-b", addresses, "--timeout", "8s")["findings"]
+        admin = ",".join(map(self.run.nodes.admin, gateways))
+        return strom(self.run, "cluster", "health", "-b", addresses, "--admin", admin, "--timeout", "8s")["findings"]
 
     def has_waiting_client(self) -> bool:
         return checker.longest_wait(self.run.ledger, time.time()) >= WAIT_S

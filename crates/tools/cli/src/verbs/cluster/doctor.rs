@@ -19,7 +19,7 @@ use strom_operations::examiner::{Examiner, is_refusal};
 use strom_types::quantity;
 
 use self::dial::DialOptions;
-use self::nodes::AdminReports;
+use crate::admin_port::processes::AdminReports;
 use crate::admin_port::servers::{AdminArgs, AdminServers};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
@@ -256,7 +256,9 @@ pub(crate) async fn examine(
         findings.inventory(&examination);
     }
     findings.processes(&observation.facts, &examination.findings);
-    findings.0.extend(reports.unread.0);
+    for failure in &reports.failures {
+        findings.failed_admin_port(failure);
+    }
     if admin.addresses.is_empty() {
         findings.unread_admin_ports(&observation.facts);
     }

@@ -1,6 +1,7 @@
 //! `strom cluster health`: shows whether the cluster is healthy, and the causes of its problems.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
@@ -8,13 +9,19 @@ use strom_diagnosis::{Finding, GatewaySummary, Severity};
 use strom_operations::examiner::{Examination, Examiner};
 use strom_operations::health::ClusterHealth;
 
+use crate::admin_port::processes::AdminReports;
+use crate::admin_port::servers::{AdminArgs, AdminServers};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
 use crate::kafka::admin::cluster::BalancerStatus;
 use crate::output::{Block, Output, View, finding_blocks, human_bytes, human_duration, or_dash};
 
+const ADMIN_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// Check whether the cluster is healthy; if not, show the reasons and exit with code 3
+///
+/// If no gateway answers, it asks the servers of --admin for the reason.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct HealthArgs {
     /// Keep running and show each change
@@ -26,6 +33,8 @@ pub(crate) struct HealthArgs {
     /// Time between two checks
     #[arg(long, value_name = "TIME", default_value = "2s")]
     interval: TimeSpan,
+    #[command(flatten)]
+    admin: AdminArgs,
 }
 
 #[derive(Serialize)]
@@ -134,6 +143,7 @@ pub(super) async fn run(
 ) -> Result<(), Error> {
     let mut interrupts = Interrupts::listen()?;
     let examiner = Examiner::new(&connect.client());
+    let admin = args.admin.servers(connect.profile())?;
     let mut shown = None;
     loop {
         let Examination {
@@ -141,7 +151,7 @@ pub(super) async fn run(
             gateways,
             findings,
             ..
-        } = examiner.examine().await;
+        } = examine(&examiner, &admin).await;
         let report = HealthReport {
             health,
             gateways,
@@ -171,6 +181,15 @@ pub(super) async fn run(
         }
         shown = Some(report);
     }
+}
+
+/// A gateway that has lost its cluster closes its Kafka ports, so only its admin port can give the reason.
+async fn examine(examiner: &Examiner, admin: &AdminServers) -> Examination {
+    let mut observation = examiner.observe().await;
+    if observation.facts.unreachable.is_some() {
+        observation.facts.admin_ports = AdminReports::fetch(admin, ADMIN_WAIT_MAX).await.processes;
+    }
+    observation.diagnose()
 }
 
 /// In the formats for programs, a watch prints one item for each change.
