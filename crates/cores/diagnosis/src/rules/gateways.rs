@@ -261,10 +261,10 @@ fn problem_age_ms(node: &NodeDescription, status: &NodeStatus) -> Option<u64> {
 }
 
 fn unreachable(facts: &Facts, error: &str) -> Finding {
-    let mut ports = facts.admin_ports.iter();
-    if let Some((address, reason)) = ports.find_map(|port| Some((&port.address, port.not_ready.first()?))) {
+    if let Some(port) = facts.admin_ports.iter().find(|port| !port.not_ready.is_empty()) {
+        let (address, reasons) = (&port.address, port.not_ready.join("; "));
         let cause =
-            format!("The cluster cannot be reached, and the node at {address} is not ready ({reason})");
+            format!("The cluster cannot be reached, and the node at {address} is not ready ({reasons})");
         return Finding::new(Failure, Unreachable, Subject::Cluster, cause)
             .evidence(sentence(error))
             .advice(

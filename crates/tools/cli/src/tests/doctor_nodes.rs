@@ -142,7 +142,7 @@ fn http_date_of(seconds: i64) -> String {
 
 #[tokio::test]
 async fn health_asks_the_admin_ports_only_if_no_gateway_answers() {
-    let status = r#"{"not_ready": ["gateway: no answer in time from broker-1:9093"]}"#;
+    let status = r#"{"not_ready": ["broker: no lease", "gateway: no answer from broker-1:9093"]}"#;
     let admin = admin_server("# EOF\n", status, 0).await;
     let folder = tempfile::tempdir().unwrap();
     let token = folder.path().join("token");
@@ -162,7 +162,8 @@ async fn health_asks_the_admin_ports_only_if_no_gateway_answers() {
     let address = closed.local_addr().unwrap().to_string();
     let ran = strom(&address, &format!("{line} --timeout 1s"), "").await;
     assert_eq!(ran.code, ExitCode::Unhealthy);
-    let cause = format!("the node at {admin} is not ready (gateway: no answer in time from broker-1:9093)");
+    let cause =
+        format!("the node at {admin} is not ready (broker: no lease; gateway: no answer from broker-1:9093)");
     assert!(ran.out.contains(&cause), "{}", ran.out);
 }
 
