@@ -1,6 +1,7 @@
 //! Validates the records of topics that require schemas, before they are sent to their leaders.
 
-use std::cell::Cell;
+mod batch_check;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,37 +12,23 @@ use strom_kafka_codec::messages::ProduceRequest;
 use strom_kafka_codec::messages::produce_request::TopicProduceData;
 use strom_metadata::{Image, TopicImage};
 use strom_proto::v1::{ProducePartitionReply, RecordError};
-use strom_records::{Batch, Codec, CompressionError, RecordIter, decompressed_bytes_max};
-use strom_schema_registry::{BatchIds, MemoryEstimate, Reserve, Validator, Violation};
+use strom_records::{Batch, decompressed_bytes_max};
+use strom_schema_registry::Violation;
 use strom_security::acl::{Operation, ResourceType};
 use strom_types::{ErrorCode, Mono, TopicId};
 use tracing::{error, warn};
 
+use self::batch_check::BatchCheck;
 use super::TOPIC_IDS_SINCE_VERSION;
 use super::message_sets::max_message_bytes;
 use super::partition_reply::Slot;
 use crate::api::Call;
 use crate::api::config_layers::Layers;
 use crate::gateway_state::GatewayState;
-use crate::schema_registry::{RequestTime, Snapshot, Turn, TurnOutcome, WorkError, WorkOwner};
+use crate::schema_registry::{RequestTime, Snapshot, Turn, WorkError, WorkOwner};
 
-/// A reply names at most this many records of a batch.
-const NAMED_RECORDS_MAX: usize = 10;
-/// An uncompressed batch of this size begins in its connection's task. A change of threads costs as much as its check.
-const SHORT_BATCH_BYTES_MAX: usize = 128 << 10;
-/// A request checks payloads in its connection's task for this long. Then it needs a worker thread.
-const IN_TASK_TIME_MAX: Duration = Duration::from_millis(1);
-/// A longer payload needs a worker thread, because the clock is only read between records.
-const IN_TASK_RECORD_BYTES_MAX: usize = 16 << 10;
-/// Reading the clock takes as long as checking a short record, so it is read once for this many bytes.
-const BYTES_PER_CLOCK_READ: usize = 4 << 10;
-/// Each record counts with at least this size.
-const RECORD_BYTES_MIN: usize = 128;
 /// The work for one record is limited, but a request can have millions of them.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
-/// A compressed batch first gets memory for this multiple of its size, and twice as much whenever that is too little.
-const COMPRESSION_RATIO: usize = 4;
-const DECOMPRESSED_BYTES_MIN: usize = 1 << 20;
 /// Time for a mirror to copy a schema that a producer has just registered in the source cluster.
 const SCHEMA_COPY_DELAY: Duration = Duration::from_millis(500);
 
@@ -79,18 +66,6 @@ struct Violations {
     first: Vec<(i32, Violation)>,
     count: u64,
     lacks_schema: bool,
-}
-
-/// The check of one batch. It keeps its progress from one turn on a thread to the next, but no memory.
-struct BatchCheck {
-    rules: TopicRules,
-    snapshot: Arc<Snapshot>,
-    batch: Batch,
-    /// The memory for the decompressed records. 0 if they are not compressed.
-    decompressed_bytes: usize,
-    next_index: i32,
-    ids: BatchIds,
-    found: Violations,
 }
 
 /// Whether any topic of the request is validated.
@@ -213,28 +188,8 @@ impl TopicRules {
         let Ok(batch) = Batch::whole(records.clone()) else {
             return Ok(Violations::default());
         };
-        let is_plain = matches!(batch.header.attributes.codec(), Ok(Codec::None));
-        let expected_bytes = records
-            .len()
-            .saturating_mul(COMPRESSION_RATIO)
-            .max(DECOMPRESSED_BYTES_MIN);
-        let mut check = BatchCheck {
-            rules: self.clone(),
-            snapshot,
-            batch,
-            decompressed_bytes: if is_plain {
-                0
-            } else {
-                expected_bytes.min(self.decompressed_bytes_max)
-            },
-            next_index: 0,
-            ids: BatchIds::default(),
-            found: Violations::default(),
-        };
-        if is_plain
-            && records.len() <= SHORT_BATCH_BYTES_MAX
-            && let Some(violations) = check.begin_in_task()?
-        {
+        let mut check = BatchCheck::new(self.clone(), snapshot, batch, records.len());
+        if let Some(violations) = check.begin_in_task()? {
             return Ok(violations);
         }
         let work = move |turn: &Turn| check.take_turn(turn);
@@ -292,117 +247,4 @@ impl Violations {
             lacks_schema: false,
         }
     }
-}
-
-impl BatchCheck {
-    /// Checks records until one needs a reservation, which only a worker thread can make. `None` = a worker must continue.
-    fn begin_in_task(&mut self) -> Result<Option<Violations>, ErrorCode> {
-        let (rules, needs_worker) = (self.rules.clone(), Cell::new(false));
-        let is_over = || {
-            needs_worker.get() || rules.settings.needs_parsed_schemas() && rules.has_taken(IN_TASK_TIME_MAX)
-        };
-        self.resume(&is_over, &|_| {
-            needs_worker.set(true);
-            false
-        })
-    }
-
-    fn take_turn(&mut self, turn: &Turn) -> TurnOutcome<Result<Violations, ErrorCode>> {
-        let first_index = self.next_index;
-        match self
-            .resume(&|| turn.is_over(), &|estimate| turn.reserve(estimate))
-            .transpose()
-        {
-            Some(checked) => TurnOutcome::Complete(checked),
-            None if self.rules.is_late() => TurnOutcome::Complete(Err(ErrorCode::RequestTimedOut)),
-            None if self.next_index > first_index => TurnOutcome::Paused,
-            None => TurnOutcome::Interrupted,
-        }
-    }
-
-    /// `None` = the time or the memory has run out.
-    fn resume(
-        &mut self,
-        is_over: &dyn Fn() -> bool,
-        reserve: Reserve<'_>,
-    ) -> Result<Option<Violations>, ErrorCode> {
-        let Some(mut records) = self.records(reserve)? else {
-            return Ok(None);
-        };
-        let (rules, decompressed) = (&self.rules, MemoryEstimate::of_bytes(self.decompressed_bytes));
-        let must_stop = || is_over() || rules.is_late();
-        let reserve_more = |estimate: MemoryEstimate| reserve(estimate + decompressed);
-        let cache = &rules.gateway.schema_registry().parsed_schemas;
-        let validator = Validator::new(&self.snapshot.registry, cache, &rules.name, &rules.settings);
-        let validator = validator.after(std::mem::take(&mut self.ids));
-        let mut validator = validator.until(&must_stop).within(&reserve_more);
-        for _ in 0..self.next_index {
-            records.next_borrowed();
-        }
-        let (mut searches, mut unclocked_bytes) = (None, 0);
-        while let Some(record) = records.next_borrowed() {
-            let record = record.as_ref().map_err(|_| unreadable(&self.batch))?;
-            let has_searched = searches.replace(validator.searches()) != Some(validator.searches());
-            if rules.settings.needs_parsed_schemas() {
-                unclocked_bytes += record.size.max(RECORD_BYTES_MIN);
-                if record.size > IN_TASK_RECORD_BYTES_MAX {
-                    // If this fails, `must_stop` ends the loop.
-                    reserve_more(MemoryEstimate::default());
-                }
-            }
-            if has_searched || unclocked_bytes >= BYTES_PER_CLOCK_READ {
-                unclocked_bytes = 0;
-                if must_stop() {
-                    self.ids = validator.into_ids();
-                    return Ok(None);
-                }
-            }
-            if let Err(violation) = validator.validate(record) {
-                if must_stop() {
-                    self.ids = validator.into_ids();
-                    return Ok(None);
-                }
-                self.found.count += 1;
-                self.found.lacks_schema |= violation.lacks_schema;
-                self.found.first.push((self.next_index, violation));
-            }
-            // A rejected batch needs no more reasons, and each one can cost a search for its id.
-            if self.found.first.len() == NAMED_RECORDS_MAX && rules.settings.rejects {
-                break;
-            }
-            self.found.first.truncate(NAMED_RECORDS_MAX);
-            self.next_index += 1;
-        }
-        match self.found.count > 0 && self.batch.verify_crc().is_err() {
-            true => Err(ErrorCode::CorruptMessage),
-            false => Ok(Some(std::mem::take(&mut self.found))),
-        }
-    }
-
-    /// `None` = there is no memory to decompress them.
-    fn records(&mut self, reserve: Reserve<'_>) -> Result<Option<RecordIter>, ErrorCode> {
-        let bytes_max = self.rules.decompressed_bytes_max;
-        while self.decompressed_bytes == 0 || reserve(MemoryEstimate::of_bytes(self.decompressed_bytes)) {
-            let limit = match self.decompressed_bytes {
-                0 => bytes_max,
-                reserved => reserved,
-            };
-            match self.batch.records(limit) {
-                Ok(records) => return Ok(Some(records)),
-                Err(strom_records::RecordError::Compression(CompressionError::TooLarge { .. }))
-                    if limit < bytes_max =>
-                {
-                    self.decompressed_bytes = limit.saturating_mul(2).min(bytes_max);
-                }
-                Err(_) => return Err(unreadable(&self.batch)),
-            }
-        }
-        Ok(None)
-    }
-}
-
-fn unreadable(batch: &Batch) -> ErrorCode {
-    batch
-        .verify_crc()
-        .map_or(ErrorCode::CorruptMessage, |()| ErrorCode::InvalidRecord)
 }
