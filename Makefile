@@ -111,7 +111,7 @@ bench-scale: setup ## Measure the limits of large machines, cloud disks and larg
 compat: setup-prebuilt ## Test with Kafka clients and tools (Python, kcat, Java, Go, Node.js)
 	@tests/compat/run
 
-chaos: setup ## Inject faults into a cluster under load (30 minutes)
+chaos: setup ## Inject faults into a cluster under load (40 minutes)
 	@cargo build --release --locked --bin strom
 	@scripts/setup-clients --chaos
 	@tests/chaos/run
