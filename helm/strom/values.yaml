@@ -44,6 +44,9 @@ zones:
 # certificate, logins and ACLs as port 9092. A change restarts the gateways, and brokers with a gateway.
 schemaRegistry:
   enabled: false
+  # Whether the load balancer of gateway.service.type=LoadBalancer has this port. The Service …-schema-registry always has it then.
+  # auto: only if the load balancer has it already, or if the chart is rendered without access to the cluster, as by Argo CD.
+  onLoadBalancer: auto
 
 # Object store for tiered storage and backups (docs/operating/object-store.md).
 objectStore:

@@ -10,6 +10,25 @@
 {{- if dig "enabled" false (.Values.schemaRegistry | default dict) }}true{{ end -}}
 {{- end -}}
 
+{{/* The host name of the registry's own Service if clients must use it. Empty if the Service for Kafka's clients has the registry's
+port. A load balancer that has the port keeps it, and may have it if the chart cannot see the cluster. */}}
+{{- define "strom.schema.registry.host" -}}
+{{- if and (include "strom.schema.registry" .) (ne .Values.gateway.service.type "ClusterIP") -}}
+{{- $full := include "strom.fullname" . -}}
+{{- $host := printf "%s-schema-registry.%s" $full (include "strom.domain" .) -}}
+{{- $isShared := .Values.schemaRegistry.onLoadBalancer -}}
+{{- if not (kindIs "bool" $isShared) -}}
+{{- $isShared = include "strom.without.lookup" . -}}
+{{- $live := dig "spec" dict (lookup "v1" "Service" .Release.Namespace $full) -}}
+{{- range $live.ports }}{{ if eq .name "schema-registry" }}{{ $isShared = true }}{{ end }}{{ end -}}
+{{- if and $isShared (eq (toString $live.type) "ClusterIP") -}}
+{{- fail (printf "gateway.service.type=LoadBalancer would expose the schema registry, whose clients use the same Service. Set schemaRegistry.onLoadBalancer=true to allow that, or false if they will use %s" $host) -}}
+{{- end -}}
+{{- end -}}
+{{- if not $isShared }}{{ $host }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Commands that run before a gateway starts. Empty without TLS and SASL. */}}
 {{- define "strom.gateway.script" -}}
 {{- include "strom.login.script" . }}

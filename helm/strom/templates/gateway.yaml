@@ -116,7 +116,7 @@ spec:
     {{- $selector | nindent 4 }}
   ports:
     - { name: kafka, port: 9092, targetPort: kafka }
-    {{- if include "strom.schema.registry" . }}
+    {{- if and (include "strom.schema.registry" .) (not (include "strom.schema.registry.host" .)) }}
     - { name: schema-registry, port: 8081, targetPort: schema-registry }
     {{- end }}
     {{- range $i := until $brokers }}

@@ -63,7 +63,8 @@ class SchemaRegistry(Security):
         self.ack_max = WAIT_MAX
         # The id of each version.
         self.ids: dict[int, int] = {}
-        self.steps = [self.install, self.register_and_read, self.without_password, self.deleted_pods, self.discovery]
+        self.steps = [self.install, self.register_and_read, self.without_password, self.deleted_pods, self.discovery,
+                      self.load_balancer]
 
     def basic_login(self, user: str) -> str:
         return f"{user}:{self.create_client_files(user)['sasl.password']}"
@@ -125,3 +126,13 @@ class SchemaRegistry(Security):
         printed = kubectl("exec", CLIENT, "--", "env", f"STROM_BOOTSTRAP_SERVERS={SERVICE}:9092",
                           "STROM_COMMAND_CONFIG=client.properties", "strom", "schema", "list")
         assert SUBJECT in printed, printed
+
+    def load_balancer(self) -> None:
+        """With a load balancer, the registry moves to its own Service, but only if the values decide so."""
+        changes = {"gateway.service.type": "LoadBalancer", "gateway.advertisedHost": SERVICE, "broker.gateway.enabled": "false"}
+        assert "would expose the schema registry" in self.run_upgrade(**changes).stderr
+        self.upgrade(**changes, schemaRegistry__onLoadBalancer="false")
+        self.upgrade(schemaRegistry__onLoadBalancer="auto")
+        assert "8081" not in kubectl("get", "service", RELEASE, "-o", "jsonpath={.spec.ports[*].port}").split()
+        status, body = call(self.basic_login(USER), "/subjects", host=f"{RELEASE}-schema-registry.{DOMAIN}")
+        assert status == 200 and SUBJECT in body, (status, body)
