@@ -10,7 +10,7 @@ with a gateway uses broker-gateway-ID, so that running pods keep their certifica
 {{- end -}}
 {{- end -}}
 
-{{/* Names of a tier's certificates, one per line. All pods of a StatefulSet have the same volumes, so each broker gets all of them.
+{{/* Names of a tier's certificates, one per line. All pods of a StatefulSet have the same volumes, so a broker's pod has all of them.
 .brokers overrides the number of brokers. */}}
 {{- define "strom.internal.names" -}}
 {{- if eq .tier "broker" }}
@@ -22,12 +22,23 @@ broker-{{ if include "strom.broker.gateway" $ }}gateway-{{ end }}{{ add (int $.v
 {{- end }}
 {{- end -}}
 
+{{/* "true" if the pod has the keys of other pods, or empty. Its main container then gets only a copy of its own files. */}}
+{{- define "strom.internal.is.copied" -}}
+{{- if and (eq .tier "broker") (has (include "strom.internal.source" .root) (list "secret" "cert-manager")) }}true{{ end -}}
+{{- end -}}
+
 {{- define "strom.internal.volumes" -}}
 {{- $source := include "strom.internal.source" .root -}}
 {{- $full := include "strom.fullname" .root -}}
 {{- $names := include "strom.internal.names" . | trim | splitList "\n" -}}
-{{- if eq $source "secret" }}
+{{- $volume := "tls" -}}
+{{- if include "strom.internal.is.copied" . }}
+{{- $volume = "all-certificates" }}
 - name: tls
+  emptyDir: { medium: Memory, sizeLimit: 4Mi }
+{{- end }}
+{{- if eq $source "secret" }}
+- name: {{ $volume }}
   secret:
     secretName: {{ .root.Values.internalTls.existingSecret | quote }}
     # Only readable by the pod's group.
@@ -39,7 +50,7 @@ broker-{{ if include "strom.broker.gateway" $ }}gateway-{{ end }}{{ add (int $.v
       - { key: {{ . }}.key, path: {{ . }}.key }
       {{- end }}
 {{- else if eq $source "cert-manager" }}
-- name: tls
+- name: {{ $volume }}
   projected:
     defaultMode: 0440
     sources:
@@ -67,21 +78,64 @@ broker-{{ if include "strom.broker.gateway" $ }}gateway-{{ end }}{{ add (int $.v
 {{- end }}
 {{- end -}}
 
+{{/* The shared fields of the containers that provide a pod's certificate. The argument is the root. */}}
+{{- define "strom.internal.container" -}}
+image: {{ include "strom.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+env:
+  - name: POD_NAME
+    valueFrom: { fieldRef: { fieldPath: metadata.name } }
+command: ["/bin/sh", "-ec"]
+{{- end -}}
+
+{{/* A container that copies the broker's own files: once, or with .repeats until the pod stops. A mount with subPathExpr would be simpler,
+but never gets renewed certificates. */}}
+{{- define "strom.internal.copier" -}}
+{{ include "strom.internal.container" .root }}
+args:
+  - |
+    name=broker-{{ if include "strom.broker.gateway" . }}gateway-{{ end }}$(( {{ int .values.nodeIdBase }} + ${POD_NAME##*-} ))
+    cd /etc/strom-tls
+    copy() { for file in ca.crt $name.crt $name.key; do cp -f /run/certificates/$file new && mv -f new $file || return; done; }
+    {{- if .repeats }}
+    trap 'exit 0' TERM
+    while sleep 10 & wait; do copy || :; done
+    {{- else }}
+    copy
+    {{- end }}
+# With limits, the pod still meets a ResourceQuota, and keeps the QoS class Guaranteed.
+resources:
+  requests: { cpu: 50m, memory: 32Mi }
+  limits: { cpu: 50m, memory: 32Mi }
+volumeMounts:
+  - { name: tls, mountPath: /etc/strom-tls }
+  - { name: all-certificates, mountPath: /run/certificates, readOnly: true }
+{{- end -}}
+
+{{/* The containers that run beside the main one of a controller or broker. */}}
+{{- define "strom.sidecars" -}}
+{{- if include "strom.internal.is.copied" . }}
+- name: certificate-renewal
+  {{- include "strom.internal.copier" (merge (dict "repeats" true) .) | nindent 2 }}
+{{- end }}
+{{- with .values.sidecars }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
 {{/* Init containers. With the chart's own CA, an init container issues the pod's certificate. Only this container has access to the CA's
 key. */}}
 {{- define "strom.init.containers" -}}
-{{- if eq (include "strom.internal.source" .root) "chart" }}
+{{- if include "strom.internal.is.copied" . }}
 - name: certificate
-  image: {{ include "strom.image" .root | quote }}
-  imagePullPolicy: {{ .root.Values.image.pullPolicy }}
-  securityContext:
-    allowPrivilegeEscalation: false
-    readOnlyRootFilesystem: true
-    capabilities: { drop: [ALL] }
-  env:
-    - name: POD_NAME
-      valueFrom: { fieldRef: { fieldPath: metadata.name } }
-  command: ["/bin/sh", "-ec"]
+  {{- include "strom.internal.copier" . | nindent 2 }}
+{{- else if eq (include "strom.internal.source" .root) "chart" }}
+- name: certificate
+  {{- include "strom.internal.container" .root | nindent 2 }}
   args:
     - |
       name={{ .tier }} identity=strom://{{ .tier }}

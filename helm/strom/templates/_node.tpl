@@ -111,8 +111,8 @@ spec:
             {{- with .values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-        {{- with .values.sidecars }}
-        {{- toYaml . | nindent 8 }}
+        {{- with include "strom.sidecars" . | trim }}
+        {{- . | nindent 8 }}
         {{- end }}
       volumes:
         - name: config
