@@ -54,19 +54,6 @@ exec strom server --roles broker,gateway --set node.id=$id \
 {{ include "strom.fullname" . }}-broker-direct
 {{- end -}}
 
-{{/* A running broker advertises its Service until its pod is replaced, so the upgrade or rollback that disables the value or removes the
-broker must not delete the Service or the policy. "true" if such an object is no longer wanted, but stays in the release without
-"strom.keep". The next upgrade that finds all broker pods replaced then deletes it.
-Arguments: (dict "object" RESULT-OF-LOOKUP "live" STATEFULSET). */}}
-{{- define "strom.direct.retiring" -}}
-{{- if .object -}}
-{{- $status := .live.status | default dict -}}
-{{- $isKept := dig "metadata" "annotations" "helm.sh/resource-policy" "" .object -}}
-{{- $isRolling := ne (toString $status.currentRevision) (toString $status.updateRevision) -}}
-{{- if or $isKept $isRolling (gt (int $status.replicas) (int .live.spec.replicas)) }}true{{ end -}}
-{{- end -}}
-{{- end -}}
-
 {{/* Rejects values with which such brokers could not start, or clients could not reach them. Secrets are only checked with access to the
 cluster. */}}
 {{- define "strom.broker.gateway.guards" -}}

@@ -1,25 +1,17 @@
 {{- include "strom.defaults" . -}}
-{{- /* The Services and the network policy through which clients reach the gateways in the brokers' pods. */ -}}
-{{- $tier := dict "root" . "tier" "broker" -}}
-{{- $enabled := include "strom.broker.gateway" $tier -}}
-{{- $live := include "strom.live" $tier | fromJson -}}
-{{- $wanted := $enabled | empty | ternary 0 (include "strom.replicas" $tier | int) -}}
+{{- /* The Services and the network policy through which clients reach the gateways in the brokers' pods. They also exist without
+broker.gateway.enabled, because brokers still advertise them after the upgrade or rollback that disables it, until their pods are
+replaced. */ -}}
 {{- $direct := include "strom.direct.name" . -}}
-{{- range $i := until (max $wanted (dig "spec" "replicas" 0 $live) (dig "status" "replicas" 0 $live) | int) }}
-{{- $name := printf "%s-%d" $direct (add (int $.Values.broker.nodeIdBase) $i) }}
-{{- if or (lt $i $wanted) (include "strom.direct.retiring" (dict "live" $live "object" (lookup "v1" "Service" $.Release.Namespace $name))) }}
+{{- range $i := until (include "strom.brokers.in.upgrade" . | int) }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}
+  name: {{ $direct }}-{{ add (int $.Values.broker.nodeIdBase) $i }}
   labels:
     {{- include "strom.labels" $ | nindent 4 }}
     app.kubernetes.io/component: broker
-  {{- if lt $i $wanted }}
-  annotations:
-    {{- include "strom.keep" $ | nindent 4 }}
-  {{- end }}
 spec:
   # A broker leads partitions before its pod is ready, and while it stops.
   publishNotReadyAddresses: true
@@ -32,11 +24,9 @@ spec:
     - { name: schema-registry, port: 8081, targetPort: schema-registry }
     {{- end }}
 {{- end }}
-{{- end }}
-{{- $isWanted := and $enabled .Values.networkPolicy.enabled }}
-{{- if or $isWanted (and $live (include "strom.direct.retiring" (dict "live" $live "object" (lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $direct)))) }}
+{{- if .Values.networkPolicy.enabled }}
 ---
-# This policy can outlive the others. So it is complete by itself, and selects only the pods that were created for it.
+# Selects only the pods that have a gateway.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -44,10 +34,6 @@ metadata:
   labels:
     {{- include "strom.labels" . | nindent 4 }}
     app.kubernetes.io/component: broker
-  {{- if $isWanted }}
-  annotations:
-    {{- include "strom.keep" . | nindent 4 }}
-  {{- end }}
 spec:
   podSelector:
     matchLabels:
