@@ -162,6 +162,11 @@ impl Declarations {
         self.topics.contains_key(name)
     }
 
+    pub fn has_config(&self, topic: &str, key: &str) -> bool {
+        let declared = self.topics.get(topic);
+        declared.is_some_and(|topic| topic.value.configs.contains_key(key))
+    }
+
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty() && self.users.is_empty() && self.acls.is_empty() && self.quotas.is_empty()
     }

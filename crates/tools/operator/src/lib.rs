@@ -1,18 +1,22 @@
 //! Applies the `KafkaTopic` and `KafkaUser` resources of a Kubernetes namespace to a Kafka cluster continuously. A
-//! separate loop in `volumes` grows and replaces the volumes. `generated_secret` and `claim_protection` do the work of
-//! the Helm chart's jobs.
+//! separate loop in `volumes` grows and replaces the volumes. `generated_secret`, `claim_protection` and `finalizers`
+//! do the work of the Helm chart's jobs.
 //!
 //! `watch` lists the resources of a kind whenever one changes. `task` decides what each one needs, `spec` translates it
-//! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. These four do no I/O.
-//! `reconcile` carries the tasks out, and `kubernetes` calls the API server.
+//! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. `mirrors` and `adoption`
+//! refuse changes that would lose records. These six do no I/O. `reconcile` carries the tasks out, and `kubernetes`
+//! calls the API server.
 //!
 //! The resources are listed after each change instead of being cached, so that a topic is never deleted because of an
 //! outdated view. `tests/deploy/operator/run` tests the operator with a real API server.
 
+mod adoption;
 mod claim_protection;
+mod finalizers;
 mod generated_secret;
 mod kind;
 mod kubernetes;
+mod mirrors;
 mod reconcile;
 mod secret;
 mod spec;
@@ -34,6 +38,7 @@ use strom_kafka_client::Client;
 use strom_types::WallMs;
 
 pub use claim_protection::protect_claims;
+pub use finalizers::remove_finalizers;
 pub use generated_secret::{ExistingKeys, fill_secret};
 pub use kind::ResourceKind;
 pub use task::Policy;

@@ -1,22 +1,23 @@
 //! Carries out the task of one resource in the cluster and in Kubernetes.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use serde_json::json;
 use strom_declarations::{ClusterState, Declarations, ExportedKind, Plan};
-use strom_kafka_client::admin::mirrors::CopyState;
+use strom_kafka_client::admin::configs::Resource;
 use strom_kafka_client::{Client, KafkaError};
-use strom_operations::mirror_status::state_of;
 use strom_operations::passwords::generate_password;
 use strom_types::datetime::rfc3339;
 use strom_types::{WallMs, kafka_uuid};
 
+use crate::adoption;
 use crate::kind::ResourceKind;
 use crate::kubernetes::{KubernetesClient, KubernetesError, Object, Secret};
+use crate::mirrors::MirroredTopics;
 use crate::secret::{self, NAME_ANNOTATION};
 use crate::spec::{self, SecretSpec};
-use crate::status::{Failure, Outcome, Reason};
+use crate::status::{Failure, Outcome, Reason, reports_topic_id};
 use crate::task::{Policy, Task};
 
 /// Without Strimzi's operator, nothing else would remove this finalizer.
@@ -38,19 +39,7 @@ pub(crate) struct Reconciler<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct ClusterSnapshot {
     state: ClusterState,
-    /// The mirror of each topic that is not promoted yet.
-    mirrors: BTreeMap<String, String>,
-}
-
-impl ClusterSnapshot {
-    /// The mirror sets the partitions and configs of its topics.
-    fn check_not_mirrored(&self, topic: &str) -> Result<(), Failure> {
-        self.mirrors.get(topic).map_or(Ok(()), |mirror| {
-            Err(Reason::Mirrored.because(format!(
-                "the mirror {mirror} copies topic {topic}; the operator waits for its promotion"
-            )))
-        })
-    }
+    mirrors: MirroredTopics,
 }
 
 impl Reconciler<'_> {
@@ -70,7 +59,7 @@ impl Reconciler<'_> {
             _ if names.is_empty() => {}
             ResourceKind::Topics => {
                 snapshot.state = ClusterState::fetch_topics(&self.kafka, |name| names.contains(name)).await?;
-                snapshot.mirrors = self.mirrored_topics().await?;
+                snapshot.mirrors = MirroredTopics::of(&self.kafka.all_mirrors().await?);
             }
             ResourceKind::Users => {
                 snapshot.state =
@@ -78,19 +67,6 @@ impl Reconciler<'_> {
             }
         }
         Ok(snapshot)
-    }
-
-    async fn mirrored_topics(&self) -> Result<BTreeMap<String, String>, KafkaError> {
-        let mut topics = BTreeMap::new();
-        for mirror in self.kafka.all_mirrors().await? {
-            for topic in &mirror.mirror_topics {
-                let mut states = topic.partitions.iter().map(state_of);
-                if states.any(|state| !matches!(state, CopyState::Promoted | CopyState::Diverged)) {
-                    topics.insert(topic.topic.to_string(), mirror.name.to_string());
-                }
-            }
-        }
-        Ok(topics)
     }
 
     /// Carries out the task and reports the result. Updates `resource`. Returns whether to try again soon.
@@ -163,7 +139,12 @@ impl Reconciler<'_> {
         cluster: &ClusterSnapshot,
     ) -> Result<Outcome, Failure> {
         let declared = spec::topic(resource)?;
-        cluster.check_not_mirrored(name)?;
+        cluster.mirrors.check_change(name)?;
+        match cluster.state.topics.get(name) {
+            None => cluster.mirrors.check_creation(name)?,
+            Some(topic) if reports_topic_id(resource, &kafka_uuid(topic.id)) => {}
+            Some(_) => self.check_adoption(name, &declared).await?,
+        }
         let mut plan = spec::topic_plan(name, &declared, &cluster.state);
         self.prepare(resource, &mut plan, &declared).await?;
         self.execute(resource, plan).await?;
@@ -181,6 +162,13 @@ impl Reconciler<'_> {
             name: name.to_owned(),
             id: kafka_uuid(id),
         })
+    }
+
+    /// The snapshot lacks the defaults that the topic's own configs override.
+    async fn check_adoption(&self, name: &str, declared: &Declarations) -> Result<(), Failure> {
+        let configs = self.kafka.describe_configs(&Resource::topic(name)).await;
+        let configs = configs.map_err(|error| Reason::KafkaError.because(error))?;
+        adoption::check_retention(name, &configs, |key| declared.has_config(name, key))
     }
 
     async fn apply_user(&self, resource: &mut Object, cluster: &ClusterSnapshot) -> Result<Outcome, Failure> {
@@ -231,7 +219,8 @@ impl Reconciler<'_> {
         let existing = self.kubernetes.secret(secret::name_of(user)).await?;
         let password = match &spec.source {
             Some(source) => {
-                secret::given_password(source, self.kubernetes.secret(&source.name).await?.as_ref())?
+                let given = self.kubernetes.secret(&source.name).await?;
+                secret::given_password(user, source, given.as_ref(), existing.as_ref())?
             }
             None => secret::stored_password(existing.as_ref()).unwrap_or_else(generate_password),
         };
@@ -265,7 +254,7 @@ impl Reconciler<'_> {
     }
 
     async fn delete(&self, resource: &Object, name: &str, cluster: &ClusterSnapshot) -> Result<(), Failure> {
-        cluster.check_not_mirrored(name)?;
+        cluster.mirrors.check_change(name)?;
         let nothing = Declarations::default();
         let plan = match self.kind {
             ResourceKind::Topics => spec::topic_plan(name, &nothing, &cluster.state),

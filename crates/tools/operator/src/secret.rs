@@ -1,9 +1,14 @@
 //! The Secret of a `KafkaUser`, with the name and the keys that Strimzi gives it.
 
+mod access;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 
 use strom_declarations::{CLUSTER_LABEL, USER};
 
+use self::access::{ORIGIN_ANNOTATION, SOURCE_LABEL};
 use crate::kubernetes::{ByteString, Object, OwnerReference, Secret};
 use crate::spec::{SecretKey, SecretSpec};
 use crate::status::{Failure, Reason};
@@ -34,20 +39,32 @@ fn text<'a>(secret: Option<&'a Secret>, key: &str) -> Option<&'a str> {
     str::from_utf8(bytes).ok().filter(|text| !text.is_empty())
 }
 
+fn label<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
+    secret.metadata.labels.as_ref()?.get(key).map(String::as_str)
+}
+
+fn annotation<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
+    secret.metadata.annotations.as_ref()?.get(key).map(String::as_str)
+}
+
 /// The password in the Secret of the user.
 pub(crate) fn stored_password(secret: Option<&Secret>) -> Option<String> {
     text(secret, PASSWORD).map(str::to_owned)
 }
 
-/// The password in the Secret that `valueFrom` names.
-pub(crate) fn given_password(source: &SecretKey, secret: Option<&Secret>) -> Result<String, Failure> {
+/// The password in `secret`, which `valueFrom` names. `own` is the Secret of the user.
+pub(crate) fn given_password(
+    user: &Object,
+    source: &SecretKey,
+    secret: Option<&Secret>,
+    own: Option<&Secret>,
+) -> Result<String, Failure> {
     let SecretKey { name, key } = source;
-    text(secret, key).map(str::to_owned).ok_or_else(|| {
-        Reason::PasswordMissing.because(match secret {
-            Some(_) => format!("the Secret {name} has no password in the key {key}"),
-            None => format!("the Secret {name} with the password does not exist"),
-        })
-    })
+    let missing = |cause: &str| Reason::PasswordMissing.because(format!("the Secret {name} {cause}"));
+    let secret = secret.ok_or_else(|| missing("with the password does not exist"))?;
+    access::check_source(user, source, secret, own)?;
+    let password = text(Some(secret), key).map(str::to_owned);
+    password.ok_or_else(|| missing(&format!("has no password in the key {key}")))
 }
 
 /// The Secret as it should be. A Secret that somebody else has created gets additional keys, but it keeps its password
@@ -60,9 +77,15 @@ pub(crate) fn with_password(
 ) -> Result<Secret, Failure> {
     let name = name_of(user);
     let mut secret = existing.cloned().unwrap_or_default();
-    let mut labels = spec.metadata.labels.clone();
+    let (mut labels, mut annotations) = (spec.metadata.labels.clone(), spec.metadata.annotations.clone());
+    // With these, a resource could give itself access to other Secrets and keys.
+    labels.remove(SOURCE_LABEL);
+    annotations.remove(ORIGIN_ANNOTATION);
     let is_source = spec.source.as_ref().is_some_and(|source| source.name == name);
-    if existing.is_none_or(is_created_for_user) {
+    if existing.is_none_or(|existing| is_created_for(user, existing)) {
+        if let Some(source) = &spec.source {
+            annotations.insert(ORIGIN_ANNOTATION.to_owned(), source.to_string());
+        }
         labels.insert(KIND_LABEL.to_owned(), USER.to_owned());
         labels.extend(
             user.label(CLUSTER_LABEL)
@@ -75,16 +98,20 @@ pub(crate) fn with_password(
         if !is_owned && owners.iter().all(|owner| owner.kind == USER) {
             *owners = vec![owner(user)];
         }
-    } else if !text(existing, PASSWORD).map_or(is_source, |stored| stored == password) {
-        return Err(Reason::ResourceConflict.because(format!(
-            "the Secret {name} exists and has another purpose or password; delete it, or rename the KafkaUser"
-        )));
+    } else {
+        let stored = text(existing, PASSWORD);
+        // The check comes before the comparison, whose result would confirm a guessed password.
+        if stored.is_some() || is_source {
+            access::check_adoption(user, &secret)?;
+        }
+        if !stored.map_or(is_source, |stored| stored == password) {
+            return Err(Reason::ResourceConflict.because(format!(
+                "the Secret {name} exists and has another purpose or password; delete it, or rename the KafkaUser"
+            )));
+        }
     }
     add(&mut secret.metadata.labels, labels);
-    add(
-        &mut secret.metadata.annotations,
-        spec.metadata.annotations.clone(),
-    );
+    add(&mut secret.metadata.annotations, annotations);
     let data = secret.data.get_or_insert_default();
     data.insert(PASSWORD.to_owned(), ByteString(password.into()));
     data.insert(
@@ -101,13 +128,10 @@ pub(crate) fn detached(user: &Object, mut secret: Secret) -> Option<Secret> {
     Some(secret)
 }
 
-fn is_created_for_user(secret: &Secret) -> bool {
-    let kind = secret
-        .metadata
-        .labels
-        .as_ref()
-        .and_then(|labels| labels.get(KIND_LABEL));
-    kind.is_some_and(|kind| kind == USER)
+fn is_created_for(user: &Object, secret: &Secret) -> bool {
+    let mut owners = secret.metadata.owner_references.iter().flatten();
+    label(secret, KIND_LABEL) == Some(USER)
+        && !owners.any(|owner| owner.kind == USER && owner.name != user.name())
 }
 
 fn owner(user: &Object) -> OwnerReference {

@@ -1,6 +1,7 @@
 //! Translates a resource to the declarations of `strom apply`, and compares them with its part of the cluster.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -70,6 +71,12 @@ struct SecretTemplate {
 pub(crate) struct SecretKey {
     pub(crate) name: String,
     pub(crate) key: String,
+}
+
+impl fmt::Display for SecretKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.name, self.key)
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -17,10 +17,14 @@ pub(crate) enum Reason {
     InvalidResource,
     NotSupported,
     ResourceConflict,
-    /// A mirror still copies the topic.
+    /// A mirror still copies the topic, or may copy it later.
     Mirrored,
+    /// Adopting the topic could delete its records earlier.
+    RetentionShortened,
     /// The Secret that the resource refers to has no usable password.
     PasswordMissing,
+    /// The user may not read or change a Secret.
+    SecretNotAllowed,
     KafkaError,
     KubernetesError,
 }
@@ -118,11 +122,28 @@ impl Outcome {
     }
 }
 
+/// Whether an operator has applied the current spec.
+pub(crate) fn is_ready(resource: &Object) -> bool {
+    let observed = resource.status.get("observedGeneration").and_then(Value::as_i64);
+    observed.is_some()
+        && observed == resource.metadata.generation
+        && find_condition(resource, "Ready", "True").is_some()
+}
+
+/// Whether the resource was applied to the topic with this id, and not only to a namesake in another cluster.
+pub(crate) fn reports_topic_id(resource: &Object, id: &str) -> bool {
+    resource.status.get("topicId").and_then(Value::as_str) == Some(id)
+}
+
 /// Since when the resource has this condition.
 fn transition_time<'a>(resource: &'a Object, kind: &str, status: &str) -> Option<&'a str> {
+    find_condition(resource, kind, status)?
+        .get("lastTransitionTime")?
+        .as_str()
+}
+
+fn find_condition<'a>(resource: &'a Object, kind: &str, status: &str) -> Option<&'a Value> {
     let text = |condition: &'a Value, key: &str| condition.get(key)?.as_str();
     let mut conditions = resource.status.get("conditions")?.as_array()?.iter();
-    let same =
-        conditions.find(|has| text(has, "type") == Some(kind) && text(has, "status") == Some(status))?;
-    text(same, "lastTransitionTime")
+    conditions.find(|has| text(has, "type") == Some(kind) && text(has, "status") == Some(status))
 }

@@ -38,9 +38,8 @@ pub(crate) enum Task {
 }
 
 impl Policy {
-    /// Contains the cluster, because the operators of several clusters can share a namespace.
     pub(crate) fn finalizer(&self) -> String {
-        format!("operator.strom/{}", self.cluster)
+        finalizer_of(&self.cluster)
     }
 
     /// Whether a topic or user is deleted with its resource. Only then does the resource need the finalizer.
@@ -111,6 +110,11 @@ impl Policy {
             None => Ok(resource.name()),
         }
     }
+}
+
+/// Contains the cluster, because the operators of several clusters can share a namespace.
+pub(crate) fn finalizer_of(cluster: &str) -> String {
+    format!("operator.strom/{cluster}")
 }
 
 fn claim(resource: &Object) -> TopicClaim<'_, Option<&Time>> {

@@ -385,10 +385,11 @@ fn only_secrets_that_were_created_for_a_user_are_owned_and_overwritten() {
     assert_eq!(owners(&adopted), ["alice-2021"]);
     assert_eq!(secret::stored_password(Some(&adopted)).as_deref(), Some("two"));
     assert!(owners(&secret::detached(&user, created).unwrap()).is_empty());
-    let foreign = Secret {
+    let mut foreign = Secret {
         data: Some([("password".to_owned(), ByteString(b"one".into()))].into()),
         ..Secret::default()
     };
+    foreign.metadata.labels = Some([("operator.strom/password-source".to_owned(), "true".to_owned())].into());
     assert_eq!(
         secret_of(&user, Some(&foreign), "one").unwrap().metadata,
         foreign.metadata
