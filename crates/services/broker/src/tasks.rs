@@ -3,6 +3,7 @@
 
 mod alter_log_dirs;
 mod compaction;
+mod follower_lags;
 mod group_progress;
 mod health;
 mod load_reports;

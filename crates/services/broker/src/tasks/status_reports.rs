@@ -8,17 +8,18 @@ use std::time::Duration;
 use strom_broker_core::broker::Broker;
 use strom_config::configured_keys;
 use strom_grpc_client::StatusReporter;
-use strom_history::{DiskTrend, FollowerHistory};
+use strom_history::DiskTrend;
 use strom_log::first_neighbour;
 use strom_proto::v1::node_problem::Kind;
 use strom_proto::v1::{ConfiguredKeys, FollowerLag, NodeProblem, NodeStatus};
 use strom_tasks::Shutdown;
 use strom_telemetry::{CertificateExpiries, Probes};
-use strom_types::{BrokerId, Mono, human_bytes, human_duration, quantity};
+use strom_types::{Mono, human_bytes, human_duration, quantity};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::follower_lags::sample_follower_lags;
 use super::producer_memory::follow_producer_memory;
 use crate::disk_space::DiskSpace;
 
@@ -34,7 +35,6 @@ const LOGS_MAX: usize = 8;
 /// An early eviction from the trash is reported for this time.
 const EVICTION_REPORTED: Duration = Duration::from_secs(3_600);
 const STALL_MIN: Duration = Duration::from_secs(3);
-const LAG_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) async fn report_status(
     broker: Broker,
@@ -109,33 +109,6 @@ async fn follow_free_space(broker: &Broker) -> Infallible {
                 .set_until(Kind::FillingDisk, &path, detail, until);
         }
     }
-}
-
-/// Runs apart from the reports, because a stalled disk can keep a partition locked.
-async fn sample_follower_lags(broker: &Broker, lags: &watch::Sender<Vec<FollowerLag>>) -> Infallible {
-    let mut history = FollowerHistory::default();
-    loop {
-        sleep(LAG_INTERVAL).await;
-        let leader = broker.clone();
-        if let Ok(replicas) = spawn_blocking(move || lags_outside_isr(&leader)).await {
-            lags.send_replace(history.sample(broker.clock().mono(), replicas.into_iter()));
-        }
-    }
-}
-
-/// Locks only the partitions that lack a replica.
-fn lags_outside_isr(broker: &Broker) -> Vec<(BrokerId, u64)> {
-    let (image, mut lags) = (broker.metadata().image(), Vec::new());
-    broker.partitions().for_each(|partition| {
-        if let Some(state) = image.partition(partition.key())
-            && state.leader == Some(broker.id())
-            && state.isr.len() < state.replicas.len()
-        {
-            lags.extend(partition.as_leader().lags_outside_isr());
-        }
-    });
-    lags.retain(|(id, _)| image.broker(*id).is_some_and(|follower| !follower.fenced));
-    lags
 }
 
 /// Runs in the background, so that a hung disk does not delay the reports.
