@@ -285,11 +285,8 @@ impl Moves {
         {
             for id in copies(state) {
                 let here = reports.replica_size(id, key).unwrap_or(0);
-                transfers.add(
-                    state.leader,
-                    id,
-                    reports.partition_size(key, state).saturating_sub(here),
-                );
+                let size = reports.known_size(key, state).unwrap_or(0);
+                transfers.add(state.leader, id, size.saturating_sub(here));
                 copied = copied.saturating_add(here);
             }
         }

@@ -7,7 +7,7 @@ use strom_proto::convert::topic_id_partition;
 use strom_proto::v1;
 use strom_types::{BrokerEpoch, BrokerId, DirectoryIndex, Mono, TopicIdPartition};
 
-use crate::image::{BrokerImage, Image, PartitionState};
+use crate::image::{BrokerImage, Image, PartitionState, TopicImage};
 
 /// A report is valid for this many intervals.
 pub(super) const REPORT_INTERVALS: u32 = 4;
@@ -172,11 +172,15 @@ impl Reports {
         }
     }
 
-    /// The size of the largest replica in sync. 0 if it is unknown.
-    pub(super) fn partition_size(&self, key: TopicIdPartition, state: &PartitionState) -> u64 {
-        self.known_size(key, state).unwrap_or(0)
+    /// A partition without a report counts like the largest one of its topic.
+    pub(super) fn assumed_size(&self, topic: &TopicImage) -> u64 {
+        let partitions = topic.partitions.iter();
+        let sizes = partitions
+            .filter_map(|(index, state)| self.known_size(TopicIdPartition::new(topic.id, *index), state));
+        sizes.max().unwrap_or(0)
     }
 
+    /// The size of the largest replica in sync.
     pub(super) fn known_size(&self, key: TopicIdPartition, state: &PartitionState) -> Option<u64> {
         let sizes = state.isr.iter().filter_map(|id| self.replica_size(*id, key));
         sizes.max()

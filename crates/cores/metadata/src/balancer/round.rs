@@ -141,8 +141,13 @@ impl Round<'_> {
 
     pub(super) fn moves_of(&self, moves: Vec<Move>, rule: BalancerRule) -> Vec<BalancerMove> {
         let ids = |brokers: Vec<i32>| brokers.into_iter().map(BrokerId).collect();
+        let mut assumed_sizes = BTreeMap::new();
         let convert = |planned: Move| {
             let (key, state) = self.partition(&planned.key)?;
+            let topic = self.image.topic(key.topic_id)?;
+            let assumed = *assumed_sizes
+                .entry(topic.id)
+                .or_insert_with(|| self.reports.assumed_size(topic));
             let mut to: Vec<BrokerId> = ids(planned.to);
             let is_reorder = to.iter().all(|id| planned.from.contains(&id.get()));
             let elects_first = match rule >= BalancerRule::Rebalance {
@@ -156,7 +161,7 @@ impl Round<'_> {
                 from: ids(planned.from),
                 to,
                 elects_first,
-                bytes: self.reports.partition_size(key, state),
+                bytes: self.reports.known_size(key, state).unwrap_or(assumed),
                 is_urgent: state.is_below_min_isr(),
             })
         };

@@ -51,22 +51,19 @@ impl<'a> Survey<'a> {
             survey.contents.extend(empty);
         }
         for topic in image.topics() {
-            let size = |index: i32, state: &PartitionState| {
-                reports.known_size(TopicIdPartition::new(topic.id, index), state)
-            };
-            // A partition without a report counts like the largest one of its topic.
-            let sizes = topic
-                .partitions
-                .iter()
-                .filter_map(|(index, state)| size(*index, state));
-            let assumed = sizes.max().unwrap_or(0);
+            let assumed = reports.assumed_size(topic);
             for (index, state) in &topic.partitions {
                 let name = TopicPartition {
                     topic: topic.name.clone(),
                     partition: *index,
                 };
-                let bytes = size(*index, state).unwrap_or(assumed);
-                survey.add(name, TopicIdPartition::new(topic.id, *index), state, bytes);
+                let key = TopicIdPartition::new(topic.id, *index);
+                survey.add(
+                    name,
+                    key,
+                    state,
+                    reports.known_size(key, state).unwrap_or(assumed),
+                );
             }
         }
         survey

@@ -237,3 +237,19 @@ fn a_growing_partition_leaves_the_disks_of_its_replicas_in_turn() {
     assert!(cluster.world.partition(topic, 0).replicas.contains(&BrokerId(3)));
     assert!(cluster.message("disk_full").contains("1 replica must stay"));
 }
+
+#[test]
+fn the_move_of_a_partition_without_a_report_has_the_largest_size_of_its_topic() {
+    let mut cluster = Cluster::new("repair", "     ");
+    cluster.create("t", 2, |_| (vec![0, 1, 2], GIB));
+    cluster.tamper = |report, _| {
+        report.directories[0]
+            .replicas
+            .retain(|replica| replica.partition == 0);
+        true
+    };
+    cluster.set_up(2, false);
+    cluster.run(30);
+    let unreported = cluster.started.iter().find(|one| one.key.partition == 1);
+    assert_eq!(unreported.map(|one| one.bytes), Some(GIB));
+}
