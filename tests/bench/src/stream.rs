@@ -3,6 +3,7 @@
 use strom_grpc_client::Peers;
 use strom_proto::splice::{self, SplicedSender};
 use strom_proto::v1::{ProduceHead, ProduceReplyHead};
+use strom_types::BrokerId;
 use tonic::metadata::MetadataMap;
 
 use crate::Error;
@@ -16,7 +17,7 @@ pub(crate) async fn open(
     path: &'static str,
     mut on_reply: impl FnMut(ProduceReplyHead) + Send + 'static,
 ) -> Result<SplicedSender<ProduceHead>, Error> {
-    let transport = Peers::new().data(broker)?;
+    let transport = Peers::new().data(BrokerId(0), broker)?;
     let (sender, body) = splice::channel(QUEUE_BYTES);
     let mut replies = splice::open(transport, path, MetadataMap::new(), body, REPLY_BYTES_MAX).await?;
     tokio::spawn(async move {

@@ -2,26 +2,29 @@
 //! time.
 
 use std::fs::copy;
+use std::sync::Arc;
 
-use strom_grpc_client::Peers;
+use strom_grpc_client::{ControllerClient, Peers, Transport};
 use strom_proto::access;
+use strom_proto::v1::DescribeQuorumRequest;
 use strom_proto::v1::raft_client::RaftClient;
 use strom_settings::{Sources, load};
 use strom_tasks::{Clock, Shutdown};
 use strom_telemetry::{BuildInfo, Metrics};
 use strom_testkit::{Authority, Credentials};
-use strom_transport::{CallerGuard, Endpoint, GrpcListener, InternalTls, Services};
+use strom_transport::{
+    CallerGuard, ConnectionTimeouts, Connector, Endpoint, GrpcListener, InternalTls, Route, Services,
+};
 use strom_types::{BrokerId, Identity};
 use tempfile::TempDir;
+use tokio::io::{copy_bidirectional, duplex};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// Starts a server without any gRPC service.
 async fn serve(tls: InternalTls) -> (String, JoinHandle<()>) {
-    let build = BuildInfo {
-        version: "test",
-        roles: String::new(),
-    };
-    let guard = CallerGuard::new(tls, access::callers, &Metrics::new(&Clock::system(), build));
+    let guard = CallerGuard::new(tls, access::callers);
     let listener = GrpcListener::bind(&Endpoint::tcp("127.0.0.1", 0)).await.unwrap();
     let GrpcListener::Tcp(socket) = &listener else {
         panic!("a TCP listener");
@@ -38,8 +41,11 @@ async fn serve(tls: InternalTls) -> (String, JoinHandle<()>) {
 
 /// Calls the server as a controller would and returns the error message.
 async fn call(peers: &Peers, address: &str) -> String {
-    let mut raft = RaftClient::new(peers.control(address).unwrap());
-    let outcome = raft.send(tokio_stream::empty()).await;
+    call_on(peers.any_node(address).unwrap()).await
+}
+
+async fn call_on(transport: Transport) -> String {
+    let outcome = RaftClient::new(transport).send(tokio_stream::empty()).await;
     format!("{:?}", outcome.unwrap_err())
 }
 
@@ -100,6 +106,80 @@ async fn a_server_must_be_a_controller_or_a_broker() {
         );
         served.abort();
     }
+}
+
+#[tokio::test]
+async fn a_server_must_be_the_one_that_is_called() {
+    let dir = TempDir::new().unwrap();
+    let authority = Authority::new(dir.path(), "authority");
+    let brokers = [3, 4].map(|id| Identity::Broker(BrokerId(id)));
+    let (address, served) = serve(authority.issue("server", &brokers).tls()).await;
+    let tls = authority.issue("caller", &[Identity::Controller]).tls();
+    let build = BuildInfo {
+        version: "test",
+        roles: String::new(),
+    };
+    let metrics = Metrics::new(&Clock::system(), build);
+    tls.register_metrics(&metrics);
+    let peers = Peers::secured(Some(tls));
+    // The calls to broker 5 must not use the connections that are open by then.
+    for (id, expected) in [
+        (3, "does not run here"),
+        (4, "does not run here"),
+        (5, "WrongServer"),
+    ] {
+        let id = BrokerId(id);
+        for transport in [
+            peers.control(id, &address),
+            peers.data(id, &address),
+            peers.replication(id, &address, 0),
+        ] {
+            let outcome = call_on(transport.unwrap()).await;
+            assert!(outcome.contains(expected), "{id}: {outcome}");
+        }
+    }
+    let mut controller = ControllerClient::new(peers, vec![address]).stub().unwrap();
+    let outcome = format!("{:?}", controller.describe_quorum(DescribeQuorumRequest {}).await);
+    assert!(outcome.contains("WrongServer"), "{outcome}");
+    let text = metrics.encode().unwrap();
+    assert!(
+        text.contains("strom_grpc_refused_total{reason=\"server\"} 4"),
+        "{text}"
+    );
+    served.abort();
+}
+
+#[tokio::test]
+async fn a_tunnel_must_end_at_the_broker_that_is_called() {
+    let dir = TempDir::new().unwrap();
+    let authority = Authority::new(dir.path(), "authority");
+    let [three, five] = [3, 5].map(|id| Identity::Broker(BrokerId(id)));
+    let (address, served) = serve(authority.issue("server", &[three]).tls()).await;
+    let tls = authority.issue("caller", &[Identity::Gateway]).tls();
+    let connector = Connector::new(address.parse().unwrap(), Some(tls), ConnectionTimeouts::SERVICES);
+    let route = watch::Sender::new(Route::Tunnel(Arc::new(move || {
+        let address = address.clone();
+        Box::pin(async move {
+            let mut socket = TcpStream::connect(address).await?;
+            let (near, mut far) = duplex(1 << 16);
+            tokio::spawn(async move { copy_bidirectional(&mut far, &mut socket).await });
+            Ok(near)
+        })
+    })));
+    let connector = connector.unwrap().with_route(route.subscribe());
+    assert!(connector.clone().expecting([three]).open_socket().await.is_ok());
+    let error = connector
+        .expecting([five])
+        .open_socket()
+        .await
+        .err()
+        .unwrap()
+        .to_string();
+    assert!(
+        error.ends_with("names strom://broker/3, not strom://broker/5"),
+        "{error}"
+    );
+    served.abort();
 }
 
 #[test]

@@ -54,8 +54,13 @@ async fn a_cluster_with_certificates_serves_its_clients() {
             .unwrap();
         assert_eq!(message.payload_view::<str>().unwrap().unwrap(), expected);
     }
-    for member in [Member::Controller(0), Member::Broker(0), Member::Broker(1)] {
-        for reason in ["handshake", "identity", "role", "broker"] {
+    for member in [
+        Member::Controller(0),
+        Member::Broker(0),
+        Member::Broker(1),
+        Member::Gateway(0),
+    ] {
+        for reason in ["handshake", "identity", "role", "broker", "server"] {
             assert_eq!(refused(&cluster, member, reason), 0.0, "{member:?}: {reason}");
         }
     }

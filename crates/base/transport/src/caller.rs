@@ -14,6 +14,8 @@ use strom_types::{BrokerId, Identity, Role};
 use tonic::Status;
 use tracing::warn;
 
+use crate::Endpoint;
+
 /// How often the same refusal is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of different refusals that are logged within this interval.
@@ -108,27 +110,23 @@ struct RefusalLabels {
 }
 
 /// Counts and logs refusals. Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Refusals {
     counters: Family<RefusalLabels, Counter>,
     logged: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 impl Refusals {
-    pub(crate) fn new(metrics: &Metrics) -> Self {
-        let refusals = Refusals {
-            counters: Family::default(),
-            logged: Arc::default(),
-        };
-        let counters = refusals.counters.clone();
+    pub(crate) fn register(&self, metrics: &Metrics) {
+        let counters = self.counters.clone();
         metrics.register(|registry| {
             registry.register(
                 "strom_grpc_refused",
-                "Connections and calls of other services that were refused",
+                "Connections and calls of other services that were refused. With the reason server, a wrong node has answered \
+                 this process, which can also be a gateway",
                 counters,
             );
         });
-        refusals
     }
 
     pub(crate) fn record(&self, reason: RefusalReason, from: SocketAddr, text: &str) {
@@ -138,12 +136,23 @@ impl Refusals {
             RefusalReason::Role => "role",
             RefusalReason::Broker => "broker",
         };
-        self.counters
-            .get_or_create(&RefusalLabels { reason: label })
-            .inc();
+        self.count(label);
         if self.should_log(format!("{} {text}", from.ip())) {
             warn!(reason = label, %from, refused = text, "refused a caller of internal services");
         }
+    }
+
+    /// Records that this process has closed its connection to `address`, because another service has answered.
+    pub(crate) fn record_server(&self, address: &Endpoint, text: &str) {
+        let reason = "server";
+        self.count(reason);
+        if self.should_log(format!("{address} {text}")) {
+            warn!(reason, %address, refused = text, "refused a server of internal services");
+        }
+    }
+
+    fn count(&self, reason: &'static str) {
+        self.counters.get_or_create(&RefusalLabels { reason }).inc();
     }
 
     fn should_log(&self, line: String) -> bool {
@@ -176,7 +185,9 @@ mod tests {
             roles: String::new(),
         };
         let metrics = Metrics::new(&Clock::system(), build);
-        (Refusals::new(&metrics), metrics)
+        let refusals = Refusals::default();
+        refusals.register(&metrics);
+        (refusals, metrics)
     }
 
     #[test]

@@ -8,6 +8,7 @@ use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use strom_settings::memory_limit;
+use strom_types::Identity;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint as Http2};
@@ -73,6 +74,8 @@ impl ConnectionTimeouts {
 pub struct Connector {
     address: Endpoint,
     tls: Option<InternalTls>,
+    /// Empty if any controller or broker may answer.
+    expected: Vec<Identity>,
     connect_timeout: Duration,
     grace_periods: GracePeriods,
     tcp: HttpConnector,
@@ -107,12 +110,19 @@ impl Connector {
         Ok(Connector {
             address,
             tls,
+            expected: Vec::new(),
             connect_timeout: timeouts.connect,
             grace_periods: GracePeriods::default(),
             tcp,
             http2,
             route: watch::Sender::default().subscribe(),
         })
+    }
+
+    /// With TLS, connections fail unless the server's certificate contains one of these identities, also in a tunnel.
+    pub fn expecting(self, identities: impl IntoIterator<Item = Identity>) -> Self {
+        let expected = identities.into_iter().collect();
+        Connector { expected, ..self }
     }
 
     /// Connections take this route, and break whenever it is set.
@@ -172,7 +182,9 @@ impl Connector {
             }
         };
         match (&self.tls, &self.address) {
-            (Some(tls), Endpoint::Tcp(_)) => Ok(Box::new(tls.connect(socket).await?)),
+            (Some(tls), Endpoint::Tcp(_)) => Ok(Box::new(
+                tls.connect(socket, &self.address, &self.expected).await?,
+            )),
             _ => Ok(socket),
         }
     }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use futures::Stream;
 use futures::stream::unfold;
 use http::{Request, Response};
-use strom_telemetry::Metrics;
 use strom_types::Role;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -24,7 +23,7 @@ use tonic::transport::server::Connected;
 use tower::Service;
 use tracing::warn;
 
-use crate::caller::{Caller, RefusalReason, Refusals};
+use crate::caller::{Caller, RefusalReason};
 use crate::{InternalTls, Services};
 
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -38,17 +37,12 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 pub struct CallerGuard {
     tls: InternalTls,
     callers: fn(&str) -> &'static [Role],
-    refusals: Refusals,
 }
 
 impl CallerGuard {
     /// `callers` returns the roles that may call the method at a path.
-    pub fn new(tls: InternalTls, callers: fn(&str) -> &'static [Role], metrics: &Metrics) -> Self {
-        CallerGuard {
-            tls,
-            callers,
-            refusals: Refusals::new(metrics),
-        }
+    pub fn new(tls: InternalTls, callers: fn(&str) -> &'static [Role]) -> Self {
+        CallerGuard { tls, callers }
     }
 
     /// The connections whose handshake succeeded.
@@ -78,14 +72,14 @@ impl CallerGuard {
     }
 
     async fn handshake(self, socket: TcpStream, address: SocketAddr) -> Option<CertifiedConnection> {
+        let refusals = self.tls.refusals();
         let reason = match timeout(HANDSHAKE_MAX, self.tls.accept(socket)).await {
             Ok(Ok((stream, identities))) if !identities.is_empty() => {
-                let caller = Caller::certified(identities, address, self.refusals);
+                let caller = Caller::certified(identities, address, refusals.clone());
                 return Some(CertifiedConnection { stream, caller });
             }
             Ok(Ok(_)) => {
-                self.refusals
-                    .record(RefusalReason::Identity, address, "the certificate names no role");
+                refusals.record(RefusalReason::Identity, address, "the certificate names no role");
                 return None;
             }
             // The caller only probed the port, or has stopped.
@@ -100,7 +94,7 @@ impl CallerGuard {
             Ok(Err(error)) => error.to_string(),
             Err(_) => "no TLS handshake in time".to_owned(),
         };
-        self.refusals.record(RefusalReason::Handshake, address, &reason);
+        refusals.record(RefusalReason::Handshake, address, &reason);
         None
     }
 }

@@ -7,7 +7,6 @@ mod server_check;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use rustls::client::Resumption;
@@ -15,22 +14,23 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::version::TLS13;
-use rustls::{ClientConfig, ServerConfig};
+use rustls::{ClientConfig, CommonState, ServerConfig};
 use strom_settings::Settings;
 use strom_tasks::Shutdown;
+use strom_telemetry::Metrics;
 use strom_types::Identity;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
-use tracing::{info, warn};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use crate::Endpoint;
+use crate::caller::Refusals;
+use crate::renewal::watch_certificates;
 use files::{CertificateFiles, PemFiles};
 use server_check::ServiceCheck;
 
-/// How often the files are checked for changes.
-const RELOAD_EVERY: Duration = Duration::from_secs(10);
 const ALPN: &[u8] = b"h2";
 /// A name that replaces the host name. Certificates identify services by their roles, not by their hosts.
 const ANY_HOST: &str = "strom.internal";
@@ -49,6 +49,22 @@ pub enum TlsError {
     Unusable(String),
 }
 
+/// A server has a valid certificate, but that of another service than the one that was called.
+#[derive(Debug, Error)]
+#[error(
+    "another node answers at this address: its certificate names {}, not {}",
+    listed(.found, " and "),
+    listed(.expected, " or ")
+)]
+pub struct WrongServer {
+    found: Vec<Identity>,
+    expected: Vec<Identity>,
+}
+
+fn listed(identities: &[Identity], separator: &str) -> String {
+    Vec::from_iter(identities.iter().map(Identity::to_string)).join(separator)
+}
+
 /// The certificates of this process, and the authorities that it trusts. Cheap to clone.
 #[derive(Clone)]
 pub struct InternalTls {
@@ -59,6 +75,7 @@ struct Inner {
     files: CertificateFiles,
     own: Vec<Identity>,
     current: ArcSwap<LoadedConfigs>,
+    refusals: Refusals,
 }
 
 impl fmt::Debug for InternalTls {
@@ -83,33 +100,19 @@ impl InternalTls {
         };
         let current = ArcSwap::from_pointee(load(files.read()?, &files, &own)?);
         Ok(Some(InternalTls {
-            inner: Arc::new(Inner { files, own, current }),
+            inner: Arc::new(Inner {
+                files,
+                own,
+                current,
+                refusals: Refusals::default(),
+            }),
         }))
     }
 
     /// Reloads changed files until the shutdown. New connections use the latest certificates. Invalid files are
     /// ignored.
     pub async fn watch(self, shutdown: Shutdown) {
-        let mut logged = String::new();
-        loop {
-            tokio::select! {
-                () = shutdown.cancelled() => return,
-                () = tokio::time::sleep(RELOAD_EVERY) => {}
-            }
-            let this = self.clone();
-            match tokio::task::spawn_blocking(move || this.reload()).await {
-                Ok(Ok(false)) => logged.clear(),
-                Ok(Ok(true)) => info!("reloaded the certificates between services"),
-                Ok(Err(error)) => {
-                    let reason = error.to_string();
-                    if reason != logged {
-                        warn!(%error, "cannot use the new certificates between services");
-                        logged = reason;
-                    }
-                }
-                Err(_) => return,
-            }
-        }
+        watch_certificates("between services", move || self.reload(), shutdown).await;
     }
 
     /// Reloads the files if they have changed. Returns whether they have.
@@ -124,19 +127,38 @@ impl InternalTls {
         Ok(true)
     }
 
-    /// The expiry time of the certificate, in seconds since the Unix epoch.
-    pub fn expires(&self) -> Option<i64> {
-        self.inner.current.load().expires
+    /// Exposes the expiry time of the certificate, and the refused callers and servers.
+    pub fn register_metrics(&self, metrics: &Metrics) {
+        let inner = self.inner.clone();
+        metrics
+            .certificates()
+            .watch("grpc", move || inner.current.load().expires);
+        self.inner.refusals.register(metrics);
     }
 
-    /// Performs a handshake as the client.
+    pub(crate) fn refusals(&self) -> &Refusals {
+        &self.inner.refusals
+    }
+
+    /// Performs a handshake as the client. The server's certificate must contain one of the `expected` identities, if
+    /// there are any. If it does not, the error contains a [`WrongServer`].
     pub(crate) async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         socket: S,
+        address: &Endpoint,
+        expected: &[Identity],
     ) -> io::Result<client::TlsStream<S>> {
         let connector = TlsConnector::from(self.inner.current.load().client.clone());
         let name = ServerName::try_from(ANY_HOST).map_err(io::Error::other)?;
-        connector.connect(name, socket).await
+        let stream = connector.connect(name, socket).await?;
+        let found = peer_identities(stream.get_ref().1);
+        if expected.is_empty() || expected.iter().any(|identity| found.contains(identity)) {
+            return Ok(stream);
+        }
+        let expected = expected.to_vec();
+        let error = WrongServer { found, expected };
+        self.refusals().record_server(address, &error.to_string());
+        Err(io::Error::other(error))
     }
 
     /// Performs a handshake as the server. Also returns the identities in the caller's certificate.
@@ -147,9 +169,7 @@ impl InternalTls {
         socket.set_nodelay(true)?;
         let acceptor = TlsAcceptor::from(self.inner.current.load().server.clone());
         let stream = acceptor.accept(socket).await?;
-        let (_, connection) = stream.get_ref();
-        let certificate = connection.peer_certificates().and_then(<[_]>::first);
-        let identities = certificate.map(identities).unwrap_or_default();
+        let identities = peer_identities(stream.get_ref().1);
         Ok((stream, identities))
     }
 }
@@ -158,6 +178,11 @@ impl InternalTls {
 pub fn expiry_seconds(certificate: &[u8]) -> Option<i64> {
     let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
     Some(certificate.validity().not_after.timestamp())
+}
+
+fn peer_identities(connection: &CommonState) -> Vec<Identity> {
+    let certificate = connection.peer_certificates().and_then(<[_]>::first);
+    certificate.map(identities).unwrap_or_default()
 }
 
 /// The identities in a verified certificate.

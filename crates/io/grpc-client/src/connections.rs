@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use strom_types::Identity;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
@@ -33,10 +34,11 @@ pub(crate) struct Connections {
     by_address: BTreeMap<String, AddressConnections>,
 }
 
+/// By the identity that the server must have. An address can pass to another broker, and a connection is verified only for one.
 struct AddressConnections {
     last_call: Instant,
-    channels: BTreeMap<Purpose, Channel>,
-    unary: UnaryConnections,
+    channels: BTreeMap<(Identity, Purpose), Channel>,
+    unary: BTreeMap<Option<Identity>, UnaryConnections>,
 }
 
 impl Connections {
@@ -50,15 +52,16 @@ impl Connections {
         &mut self,
         now: Instant,
         address: &str,
+        server: Identity,
         purpose: Purpose,
         connect: impl FnOnce() -> Result<Channel, EndpointError>,
     ) -> Result<Channel, EndpointError> {
         let channels = &mut self.address(now, address).channels;
-        if let Some(channel) = channels.get(&purpose) {
+        if let Some(channel) = channels.get(&(server, purpose)) {
             return Ok(channel.clone());
         }
         let channel = connect()?;
-        channels.insert(purpose, channel.clone());
+        channels.insert((server, purpose), channel.clone());
         Ok(channel)
     }
 
@@ -67,9 +70,11 @@ impl Connections {
         &mut self,
         now: Instant,
         address: &str,
+        server: Option<Identity>,
         connect: impl FnOnce() -> Result<Channel, EndpointError>,
     ) -> Result<(Channel, CallSlot), EndpointError> {
-        self.address(now, address).unary.slot(connect)
+        let unary = &mut self.address(now, address).unary;
+        unary.entry(server).or_default().slot(connect)
     }
 
     /// Each new address removes the unused ones, so that nodes with changing addresses do not leave entries behind.
@@ -87,7 +92,7 @@ impl Connections {
             .or_insert_with(|| AddressConnections {
                 last_call: now,
                 channels: BTreeMap::new(),
-                unary: UnaryConnections::default(),
+                unary: BTreeMap::new(),
             });
         to.last_call = now;
         to
@@ -99,6 +104,7 @@ mod tests {
     use bytes::Bytes;
     use strom_proto::splice::{self, Payload, SplicedMessage, SplicedMethods, SplicedServer};
     use strom_proto::v1::{ProduceHead, ProduceReplyHead};
+    use strom_types::BrokerId;
     use tokio::net::TcpListener;
     use tokio::sync::watch;
     use tokio::time::timeout;
@@ -109,6 +115,8 @@ mod tests {
 
     use super::*;
     use crate::Transport;
+
+    const BROKER: Identity = Identity::Broker(BrokerId(1));
 
     fn lazy() -> Result<Channel, EndpointError> {
         Ok(Endpoint::from_static("http://127.0.0.1:1").connect_lazy())
@@ -122,12 +130,12 @@ mod tests {
             let broker = format!("10.0.0.{restart}:7072");
             connections.follow(["idle:7072".to_owned(), broker.clone()].into());
             connections
-                .channel(now, &broker, Purpose::Backlog(0), lazy)
+                .channel(now, &broker, BROKER, Purpose::Backlog(0), lazy)
                 .unwrap();
-            drop(connections.unary(now, &broker, lazy).unwrap());
+            drop(connections.unary(now, &broker, Some(BROKER), lazy).unwrap());
             if restart == 0 {
                 connections
-                    .channel(now, "idle:7072", Purpose::Data, lazy)
+                    .channel(now, "idle:7072", BROKER, Purpose::Data, lazy)
                     .unwrap();
             }
             now += UNUSED_MAX / 2;
@@ -176,7 +184,7 @@ mod tests {
                 .unwrap()
                 .connect_lazy())
         };
-        let channel = connections.channel(now, &address, Purpose::Data, connect);
+        let channel = connections.channel(now, &address, BROKER, Purpose::Data, connect);
         let transport = Transport::Remote(channel.unwrap(), None);
         let (requests, body) = splice::channel::<ProduceHead>(1024);
         let path = "/strom.v1.BrokerData/Produce";
@@ -184,7 +192,7 @@ mod tests {
         let mut replies = open.await.unwrap();
 
         connections
-            .channel(now + UNUSED_MAX, "new:1", Purpose::Data, lazy)
+            .channel(now + UNUSED_MAX, "new:1", BROKER, Purpose::Data, lazy)
             .unwrap();
         assert!(!connections.by_address.contains_key(&address));
         slow.answer.send_replace(true);

@@ -7,12 +7,12 @@ use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
 use prometheus_client::collector::Collector;
-use strom_links::{LinkEffect, LinkTimes, Links, PathFailure, PathId, PathRoute};
+use strom_links::{LinkEffect, LinkTimes, Links, PathFailure, PathId, PathRoute, Peer};
 use strom_proto::v1;
 use strom_proto::v1::links_client::LinksClient;
 use strom_tasks::{Clock, Shutdown};
-use strom_transport::{Connector, Route};
-use strom_types::Mono;
+use strom_transport::{Connector, Route, WrongServer};
+use strom_types::{Identity, Mono};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_stream::wrappers::ReceiverStream;
@@ -195,6 +195,7 @@ impl LinkMonitor {
         match route {
             PathRoute::Direct => Route::Direct,
             PathRoute::Tunnel(relay) => {
+                // Any node may be the relay, since TLS in the tunnel ends at the peer.
                 let relay = self.connector(relay);
                 relay.map_or(Route::Closed, |relay| tunnel::through(relay, endpoint.to_owned()))
             }
@@ -203,7 +204,16 @@ impl LinkMonitor {
 
     fn open(&mut self, key: PathKey, route: &PathRoute) {
         let route = watch::Sender::new(self.route(&key.0, route)).subscribe();
-        let connector = self.connector(&key.0);
+        let expected = self
+            .links
+            .topology()
+            .peers
+            .get(&key.0)
+            .map(identities)
+            .unwrap_or_default();
+        let connector = self
+            .connector(&key.0)
+            .map(|connector| connector.expecting(expected));
         let (pings, requests) = mpsc::channel(PINGS_QUEUED);
         let (outcomes, own) = (self.outcomes.0.clone(), key.clone());
         let task = tokio::spawn(async move {
@@ -220,6 +230,13 @@ impl LinkMonitor {
         };
         self.paths.insert(key, stream);
     }
+}
+
+/// One of them is enough: a process can restart without its broker, which stays in the metadata.
+fn identities(peer: &Peer) -> Vec<Identity> {
+    let broker = peer.broker.as_ref().map(|broker| Identity::Broker(broker.id));
+    let controller = peer.has_controller.then_some(Identity::Controller);
+    broker.into_iter().chain(controller).collect()
 }
 
 fn ping(now: Mono) -> v1::PingRequest {
@@ -247,10 +264,16 @@ async fn exchange(
 fn failure(error: &(dyn Error + 'static)) -> PathFailure {
     let cause = std::iter::successors(Some(error), |&error| error.source()).last();
     let cause = cause.unwrap_or(error);
-    let kind = cause.downcast_ref::<io::Error>().map(io::Error::kind);
+    let io_error = cause.downcast_ref::<io::Error>();
+    let kind = io_error.map(io::Error::kind);
+    // Calls then fail at once, and succeed as soon as the right node has the address.
+    let is_wrong_server = io_error
+        .and_then(io::Error::get_ref)
+        .is_some_and(|inner| inner.is::<WrongServer>());
     let status = cause.downcast_ref::<tonic::Status>();
     PathFailure {
         reason: status.map_or_else(|| cause.to_string(), |status| status.message().to_owned()),
-        is_refused: matches!(kind, Some(ErrorKind::ConnectionRefused | ErrorKind::NotFound)),
+        is_refused: is_wrong_server
+            || matches!(kind, Some(ErrorKind::ConnectionRefused | ErrorKind::NotFound)),
     }
 }

@@ -12,6 +12,7 @@ use strom_locks::{Mutex, RwLock};
 use strom_proto::local_channel::LocalChannel;
 use strom_telemetry::trace_context;
 use strom_transport::{ConnectionTimeouts, Connector, Endpoint, InternalTls, Route};
+use strom_types::{BrokerId, Identity};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tonic::body::Body;
@@ -32,7 +33,7 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 pub const LOCAL_SCHEME: &str = "local:";
 
 /// The transports of one process. Cheap to clone. A channel connects at its first call, and reconnects after a
-/// failure.
+/// failure. With TLS, it connects only to a server whose certificate names the broker or role that is called.
 #[derive(Clone, Default)]
 pub struct Peers {
     inner: Arc<Inner>,
@@ -135,43 +136,62 @@ impl Peers {
         // A connection's tasks run on the runtime where it is created.
         let _entered = self.inner.runtime.as_ref().map(Handle::enter);
         match endpoint.starts_with(LOCAL_SCHEME) {
-            true => self.transport(endpoint, Purpose::Controller),
+            true => self.transport(Identity::Controller, endpoint, Purpose::Controller),
             // A controller in this process has the same address as the broker, which lacks its services.
-            false => self.remote(endpoint, Purpose::Controller),
+            false => self.remote(Identity::Controller, endpoint, Purpose::Controller),
         }
     }
 
-    /// Transport for one unary call. The call may wait for long without delaying others.
-    pub fn control(&self, endpoint: &str) -> Result<Transport, EndpointError> {
+    /// Transport for one unary call to a broker. The call may wait for long without delaying others.
+    pub fn control(&self, broker: BrokerId, endpoint: &str) -> Result<Transport, EndpointError> {
+        self.unary(Some(Identity::Broker(broker)), endpoint)
+    }
+
+    /// The same for a caller that does not know which controller or broker has the address.
+    pub fn any_node(&self, endpoint: &str) -> Result<Transport, EndpointError> {
+        self.unary(None, endpoint)
+    }
+
+    fn unary(&self, server: Option<Identity>, endpoint: &str) -> Result<Transport, EndpointError> {
         if let Some(local) = self.local(endpoint)? {
             return Ok(local);
         }
-        let connect = || self.connect(endpoint, false);
+        let connect = || self.connect(server, endpoint);
         let mut connections = self.inner.connections.lock();
-        let (channel, slot) = connections.unary(Instant::now(), endpoint, connect)?;
+        let (channel, slot) = connections.unary(Instant::now(), endpoint, server, connect)?;
         Ok(Transport::Remote(channel, Some(slot)))
     }
 
     /// Transport for records that brokers exchange occasionally. It has its own connection, so that large frames do not
     /// delay heartbeats.
-    pub fn data(&self, endpoint: &str) -> Result<Transport, EndpointError> {
-        self.transport(endpoint, Purpose::Data)
+    pub fn data(&self, broker: BrokerId, endpoint: &str) -> Result<Transport, EndpointError> {
+        self.transport(Identity::Broker(broker), endpoint, Purpose::Data)
     }
 
     /// Transport for the replication stream with this index. Each has its own connection.
-    pub fn replication(&self, endpoint: &str, stream: usize) -> Result<Transport, EndpointError> {
-        self.transport(endpoint, Purpose::Replication(stream))
+    pub fn replication(
+        &self,
+        broker: BrokerId,
+        endpoint: &str,
+        stream: usize,
+    ) -> Result<Transport, EndpointError> {
+        self.transport(Identity::Broker(broker), endpoint, Purpose::Replication(stream))
     }
 
-    pub(crate) fn transport(&self, endpoint: &str, purpose: Purpose) -> Result<Transport, EndpointError> {
+    pub(crate) fn transport(
+        &self,
+        server: Identity,
+        endpoint: &str,
+        purpose: Purpose,
+    ) -> Result<Transport, EndpointError> {
         self.local(endpoint)?
-            .map_or_else(|| self.remote(endpoint, purpose), Ok)
+            .map_or_else(|| self.remote(server, endpoint, purpose), Ok)
     }
 
-    fn remote(&self, endpoint: &str, purpose: Purpose) -> Result<Transport, EndpointError> {
-        let connect = || self.connect(endpoint, purpose == Purpose::Controller);
+    fn remote(&self, server: Identity, endpoint: &str, purpose: Purpose) -> Result<Transport, EndpointError> {
+        let connect = || self.connect(Some(server), endpoint);
         let mut connections = self.inner.connections.lock();
-        let channel = connections.channel(Instant::now(), endpoint, purpose, connect)?;
+        let channel = connections.channel(Instant::now(), endpoint, server, purpose, connect)?;
         Ok(Transport::Remote(channel, None))
     }
 
@@ -186,8 +206,9 @@ impl Peers {
     }
 
     /// Creates a connection, which is opened at its first call.
-    fn connect(&self, endpoint: &str, is_for_controller: bool) -> Result<Channel, EndpointError> {
-        let connector = self.connector(endpoint)?;
+    fn connect(&self, server: Option<Identity>, endpoint: &str) -> Result<Channel, EndpointError> {
+        let connector = self.connector(endpoint)?.expecting(server);
+        let is_for_controller = server == Some(Identity::Controller);
         let route = self.inner.routes.lock().subscribe(endpoint, is_for_controller);
         Ok(connector.with_route(route).lazy())
     }
@@ -293,7 +314,7 @@ mod tests {
 
     async fn call(peers: Peers, endpoint: String, method: &str) -> Result<Response<Body>, BoxError> {
         let request = Request::post(format!("http://{endpoint}/test.Coordinator/{method}"));
-        let mut transport = peers.control(&endpoint).unwrap();
+        let mut transport = peers.control(BrokerId(0), &endpoint).unwrap();
         let ready = transport.ready().await?;
         ready.call(request.body(Body::empty()).unwrap()).await
     }
@@ -348,8 +369,14 @@ mod tests {
     async fn the_own_address_is_called_without_a_socket() {
         let peers = Peers::new();
         peers.serve_local("broker-0:7072", Routes::default());
-        assert!(matches!(peers.data("broker-0:7072"), Ok(Transport::Local(_))));
-        assert!(matches!(peers.data("broker-1:7072"), Ok(Transport::Remote(..))));
+        assert!(matches!(
+            peers.data(BrokerId(0), "broker-0:7072"),
+            Ok(Transport::Local(_))
+        ));
+        assert!(matches!(
+            peers.data(BrokerId(1), "broker-1:7072"),
+            Ok(Transport::Remote(..))
+        ));
         assert!(matches!(
             peers.controller("broker-0:7072"),
             Ok(Transport::Remote(..))
@@ -365,10 +392,10 @@ mod tests {
             "unix:///tmp/x.sock",
             "[::1]:9",
         ] {
-            assert!(peers.control(good).is_ok(), "{good}");
+            assert!(peers.any_node(good).is_ok(), "{good}");
         }
         for bad in ["", "host", "host:", ":1", "host:99999", "local:nobody"] {
-            assert!(peers.control(bad).is_err(), "{bad}");
+            assert!(peers.any_node(bad).is_err(), "{bad}");
         }
     }
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use strom_kafka_codec::{DecodeError, EncodeError};
-use strom_metadata::Image;
+use strom_metadata::{BrokerImage, Image};
 use strom_types::{
     AppendToken, ErrorCode, ExpiryHold, Mono, ProducerEpoch, ProducerId, RequestId, WallMs,
     coordinator_partition,
@@ -126,12 +126,11 @@ pub trait Core: Sized + Send + 'static {
     fn unload(&mut self, effects: &mut Vec<Effect<Self>>);
 }
 
-/// The endpoint of the broker that coordinates a group or a transactional id. `topic` is the coordinators' internal
-/// topic.
-pub(crate) fn coordinator_endpoint<'a>(image: &'a Image, topic: &str, name: &str) -> Option<&'a str> {
+/// The broker that coordinates a group or a transactional id. `topic` is the coordinators' internal topic.
+pub(crate) fn coordinator_broker<'a>(image: &'a Image, topic: &str, name: &str) -> Option<&'a BrokerImage> {
     let topic = image.topic_by_name(topic)?;
     let partitions = i32::try_from(topic.partitions.len()).ok()?;
     let partition = coordinator_partition(name, partitions);
     let leader = topic.partitions.get(&partition)?.leader?;
-    image.broker(leader).map(|broker| &*broker.endpoint)
+    image.broker(leader).map(Arc::as_ref)
 }

@@ -80,7 +80,7 @@ impl EndOffsets {
             async move {
                 let (indexes, partitions): (Vec<usize>, Vec<_>) = requests.into_iter().unzip();
                 let answers = self
-                    .call(endpoint.as_deref().unwrap_or_default(), partitions)
+                    .call(leader, endpoint.as_deref().unwrap_or_default(), partitions)
                     .await;
                 indexes.into_iter().zip(answers).collect::<Vec<_>>()
             }
@@ -91,6 +91,7 @@ impl EndOffsets {
     /// Returns one reply for each partition, or nothing if the call fails.
     async fn call(
         &self,
+        leader: BrokerId,
         endpoint: &str,
         partitions: Vec<v1::ListOffsetsPartition>,
     ) -> Vec<v1::ListOffsetsPartitionReply> {
@@ -100,7 +101,10 @@ impl EndOffsets {
             ..Default::default()
         };
         let call = async {
-            let peer = self.peers.control(endpoint).map_err(|error| error.to_string())?;
+            let peer = self
+                .peers
+                .control(leader, endpoint)
+                .map_err(|error| error.to_string())?;
             let reply = BrokerControlClient::new(peer).list_offsets(request).await;
             reply.map_err(|status| status.to_string())
         };

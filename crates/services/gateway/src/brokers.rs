@@ -91,9 +91,9 @@ impl Brokers {
             epoch: registered.epoch,
             endpoint: endpoint.as_str().into(),
             peers: self.peers.clone(),
-            produce: ProduceClients::new(&self.peers, &endpoint, self.limits, counts),
-            fetch: FetchStreams::new(&self.peers, &endpoint, self.limits, counts),
-            share: ShareClient::new(&self.peers, &endpoint, self.limits, counts),
+            produce: ProduceClients::new(&self.peers, id, &endpoint, self.limits, counts),
+            fetch: FetchStreams::new(&self.peers, id, &endpoint, self.limits, counts),
+            share: ShareClient::new(&self.peers, id, &endpoint, self.limits, counts),
             clock: Arc::new(PeerClock::new(self.clock.clone())),
             static_config: Arc::default(),
         };
@@ -171,7 +171,7 @@ impl Broker {
         F: FnOnce(BrokerControlClient<Transport>) -> R,
         R: Future<Output = Result<Response<A>, Status>> + Send,
     {
-        let transport = self.peers.control(&self.endpoint)?;
+        let transport = self.peers.control(self.id, &self.endpoint)?;
         let stub = BrokerControlClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
     }
@@ -182,7 +182,7 @@ impl Broker {
         F: FnOnce(GroupCoordinatorClient<Transport>) -> R,
         R: Future<Output = Result<Response<A>, Status>> + Send,
     {
-        let transport = self.peers.control(&self.endpoint)?;
+        let transport = self.peers.control(self.id, &self.endpoint)?;
         let stub =
             GroupCoordinatorClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
@@ -194,7 +194,7 @@ impl Broker {
         F: FnOnce(ShareGroupCoordinatorClient<Transport>) -> R,
         R: Future<Output = Result<Response<A>, Status>> + Send,
     {
-        let transport = self.peers.control(&self.endpoint)?;
+        let transport = self.peers.control(self.id, &self.endpoint)?;
         let stub =
             ShareGroupCoordinatorClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
@@ -206,7 +206,7 @@ impl Broker {
         F: FnOnce(ShareLeaderClient<Transport>) -> R,
         R: Future<Output = Result<Response<A>, Status>> + Send,
     {
-        let transport = self.peers.control(&self.endpoint)?;
+        let transport = self.peers.control(self.id, &self.endpoint)?;
         let stub = ShareLeaderClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
     }
@@ -217,7 +217,7 @@ impl Broker {
         F: FnOnce(StreamsGroupCoordinatorClient<Transport>) -> R,
         R: Future<Output = Result<Response<A>, Status>> + Send,
     {
-        let transport = self.peers.control(&self.endpoint)?;
+        let transport = self.peers.control(self.id, &self.endpoint)?;
         let stub = StreamsGroupCoordinatorClient::new(transport)
             .max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
@@ -229,7 +229,7 @@ impl Broker {
         F: FnOnce(TransactionCoordinatorClient<Transport>) -> R,
         R: Future<Output = Result<Response<A>, Status>> + Send,
     {
-        let transport = self.peers.control(&self.endpoint)?;
+        let transport = self.peers.control(self.id, &self.endpoint)?;
         let stub =
             TransactionCoordinatorClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
@@ -241,7 +241,7 @@ impl Broker {
         F: FnOnce(BrokerMirrorsClient<Transport>) -> R,
         R: Future<Output = Result<Response<A>, Status>> + Send,
     {
-        let transport = self.peers.control(&self.endpoint)?;
+        let transport = self.peers.control(self.id, &self.endpoint)?;
         let stub = BrokerMirrorsClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(limit, call(stub)).await
     }
@@ -250,7 +250,7 @@ impl Broker {
         &self,
         limit: Duration,
     ) -> Result<DescribeGroupProgressReply, CallError> {
-        let transport = self.peers.control(&self.endpoint)?;
+        let transport = self.peers.control(self.id, &self.endpoint)?;
         let mut stub =
             BrokerGroupProgressClient::new(transport).max_decoding_message_size(CONTROL_MESSAGE_BYTES_MAX);
         self.with_timeout(

@@ -92,9 +92,7 @@ impl RoleStarter {
             self.serve_grpc(listener, &stages.grpc);
         }
         if let Some(tls) = self.config.tls.clone() {
-            let shown = tls.clone();
-            let certificates = self.environment.metrics.certificates();
-            certificates.watch("grpc", move || shown.expires());
+            tls.register_metrics(&self.environment.metrics);
             watch_certificates(tls, &stages.grpc);
         }
         if self.config.broker.is_some() || self.config.gateway.is_some() {
@@ -121,7 +119,7 @@ impl RoleStarter {
             .add(link_service::SERVICES, &LinkService::routes(self.peers.clone()));
         let services = self.services.clone();
         let tls = self.config.tls.clone();
-        let guard = tls.map(|tls| CallerGuard::new(tls, access::callers, &self.environment.metrics));
+        let guard = tls.map(|tls| CallerGuard::new(tls, access::callers));
         stage.spawn("grpc server", OnFailure::Shutdown, move |stop| async move {
             listener.serve(&services, guard, stop).await
         });

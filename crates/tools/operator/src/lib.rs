@@ -3,9 +3,8 @@
 //! do the work of the Helm chart's jobs.
 //!
 //! `watch` lists the resources of a kind whenever one changes. `task` decides what each one needs, `spec` translates it
-//! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. `mirrors` and `adoption`
-//! refuse changes that would lose records. These six do no I/O. `reconcile` carries the tasks out, and `kubernetes`
-//! calls the API server.
+//! to the declarations of `strom apply`, and `secret` and `status` compute what to write back. `adoption` refuses changes
+//! that would lose records. These five do no I/O. `reconcile` carries the tasks out, and `kubernetes` calls the API server.
 //!
 //! The resources are listed after each change instead of being cached, so that a topic is never deleted because of an
 //! outdated view. `tests/deploy/operator/run` tests the operator with a real API server.
@@ -16,7 +15,6 @@ mod finalizers;
 mod generated_secret;
 mod kind;
 mod kubernetes;
-mod mirrors;
 mod reconcile;
 mod secret;
 mod spec;

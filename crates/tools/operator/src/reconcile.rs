@@ -1,12 +1,14 @@
 //! Carries out the task of one resource in the cluster and in Kubernetes.
 
 use std::cell::RefCell;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::json;
 use strom_declarations::{ClusterState, Declarations, ExportedKind, Plan};
 use strom_kafka_client::admin::configs::Resource;
+use strom_kafka_client::admin::mirrors::CopyState;
 use strom_kafka_client::{Client, KafkaError};
+use strom_operations::mirror_status::state_of;
 use strom_operations::passwords::generate_password;
 use strom_types::datetime::rfc3339;
 use strom_types::{WallMs, kafka_uuid};
@@ -14,7 +16,6 @@ use strom_types::{WallMs, kafka_uuid};
 use crate::adoption;
 use crate::kind::ResourceKind;
 use crate::kubernetes::{KubernetesClient, KubernetesError, Object, Secret};
-use crate::mirrors::MirroredTopics;
 use crate::secret::{self, NAME_ANNOTATION};
 use crate::spec::{self, SecretSpec};
 use crate::status::{Failure, Outcome, Reason, reports_topic_id};
@@ -39,7 +40,19 @@ pub(crate) struct Reconciler<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct ClusterSnapshot {
     state: ClusterState,
-    mirrors: MirroredTopics,
+    /// The mirror of each topic that is not promoted yet.
+    mirrors: BTreeMap<String, String>,
+}
+
+impl ClusterSnapshot {
+    /// The mirror sets the partitions and configs of its topics.
+    fn check_not_mirrored(&self, topic: &str) -> Result<(), Failure> {
+        self.mirrors.get(topic).map_or(Ok(()), |mirror| {
+            Err(Reason::Mirrored.because(format!(
+                "the mirror {mirror} copies topic {topic}; the operator waits for its promotion"
+            )))
+        })
+    }
 }
 
 impl Reconciler<'_> {
@@ -59,7 +72,7 @@ impl Reconciler<'_> {
             _ if names.is_empty() => {}
             ResourceKind::Topics => {
                 snapshot.state = ClusterState::fetch_topics(&self.kafka, |name| names.contains(name)).await?;
-                snapshot.mirrors = MirroredTopics::of(&self.kafka.all_mirrors().await?);
+                snapshot.mirrors = self.mirrored_topics().await?;
             }
             ResourceKind::Users => {
                 snapshot.state =
@@ -67,6 +80,19 @@ impl Reconciler<'_> {
             }
         }
         Ok(snapshot)
+    }
+
+    async fn mirrored_topics(&self) -> Result<BTreeMap<String, String>, KafkaError> {
+        let mut topics = BTreeMap::new();
+        for mirror in self.kafka.all_mirrors().await? {
+            for topic in &mirror.mirror_topics {
+                let mut states = topic.partitions.iter().map(state_of);
+                if states.any(|state| !matches!(state, CopyState::Promoted | CopyState::Diverged)) {
+                    topics.insert(topic.topic.to_string(), mirror.name.to_string());
+                }
+            }
+        }
+        Ok(topics)
     }
 
     /// Carries out the task and reports the result. Updates `resource`. Returns whether to try again soon.
@@ -139,11 +165,10 @@ impl Reconciler<'_> {
         cluster: &ClusterSnapshot,
     ) -> Result<Outcome, Failure> {
         let declared = spec::topic(resource)?;
-        cluster.mirrors.check_change(name)?;
-        match cluster.state.topics.get(name) {
-            None => cluster.mirrors.check_creation(name)?,
-            Some(topic) if reports_topic_id(resource, &kafka_uuid(topic.id)) => {}
-            Some(_) => self.check_adoption(name, &declared).await?,
+        cluster.check_not_mirrored(name)?;
+        let existing = cluster.state.topics.get(name);
+        if existing.is_some_and(|topic| !reports_topic_id(resource, &kafka_uuid(topic.id))) {
+            self.check_adoption(name, &declared).await?;
         }
         let mut plan = spec::topic_plan(name, &declared, &cluster.state);
         self.prepare(resource, &mut plan, &declared).await?;
@@ -254,7 +279,7 @@ impl Reconciler<'_> {
     }
 
     async fn delete(&self, resource: &Object, name: &str, cluster: &ClusterSnapshot) -> Result<(), Failure> {
-        cluster.mirrors.check_change(name)?;
+        cluster.check_not_mirrored(name)?;
         let nothing = Declarations::default();
         let plan = match self.kind {
             ResourceKind::Topics => spec::topic_plan(name, &nothing, &cluster.state),

@@ -17,7 +17,7 @@ pub(crate) enum Reason {
     InvalidResource,
     NotSupported,
     ResourceConflict,
-    /// A mirror still copies the topic, or may copy it later.
+    /// A mirror still copies the topic.
     Mirrored,
     /// Adopting the topic could delete its records earlier.
     RetentionShortened,

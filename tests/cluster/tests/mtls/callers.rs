@@ -15,5 +15,5 @@ pub(super) type Controller = ControllerClient<strom_grpc_client::Transport>;
 
 pub(super) fn controller(cluster: &Cluster, peers: &Peers) -> Controller {
     let address = cluster.internal_address(Member::Controller(0));
-    ControllerClient::new(peers.control(&address).unwrap())
+    ControllerClient::new(peers.any_node(&address).unwrap())
 }

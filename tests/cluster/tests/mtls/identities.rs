@@ -55,11 +55,11 @@ async fn each_role_may_call_only_its_own_methods() {
     assert_denied("UnregisterBroker", broker.unregister_broker(unregister).await);
 
     let address = cluster.internal_address(Member::Broker(0));
-    let mut control = BrokerControlClient::new(broker_peers.control(&address).unwrap());
+    let mut control = BrokerControlClient::new(broker_peers.control(BrokerId(0), &address).unwrap());
     let delete = DeleteRecordsRequest::default();
     assert_denied("DeleteRecords", control.delete_records(delete).await);
     let (_sender, body) = splice::channel::<FetchRequestHead>(1024);
-    let transport = broker_peers.data(&address).unwrap();
+    let transport = broker_peers.data(BrokerId(0), &address).unwrap();
     let path = "/strom.v1.BrokerData/Fetch";
     let fetch = splice::open::<_, _, FetchHead>(transport, path, MetadataMap::new(), body, 1024).await;
     assert_eq!(fetch.err().unwrap().code(), Code::PermissionDenied);
@@ -133,7 +133,12 @@ async fn a_broker_may_produce_only_to_dead_letter_topics() {
     let orders = create_topic(&mut raw, "orders", 1, &[]).await;
     let letters = create_topic(&mut raw, "dlq.jobs", 1, &[DEAD_LETTERS]).await;
     let address = cluster.internal_address(Member::Broker(0));
-    let producer = ProduceClient::new(peers(&cluster, &[BROKER]), address, StreamLimits::default());
+    let producer = ProduceClient::new(
+        peers(&cluster, &[BROKER]),
+        BrokerId(0),
+        address,
+        StreamLimits::default(),
+    );
     for (topic, expected) in [
         (orders, ErrorCode::ClusterAuthorizationFailed),
         (letters, ErrorCode::None),
@@ -209,7 +214,7 @@ async fn a_broker_cannot_act_for_another() {
 /// Opens a replication stream to broker `leader` as broker `follower`, and returns the first reply.
 async fn hello(cluster: &Cluster, peers: &Peers, leader: i32, follower: i32) -> LeaderHead {
     let address = cluster.internal_address(Member::Broker(0));
-    let transport = peers.data(&address).unwrap();
+    let transport = peers.data(BrokerId(0), &address).unwrap();
     let (sender, body) = splice::channel(1024);
     let hello = FollowerHello {
         broker_id: follower,

@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicU64;
 use strom_proto::splice::{FETCH_STREAMS_HEADER, Payload, SplicedMessage};
 use strom_proto::v1::{FetchHead, FetchQuery, FetchRequestHead, fetch_request_head::Request};
 use strom_telemetry::trace_context;
+use strom_types::BrokerId;
 use tokio::sync::{Mutex, oneshot};
 use tonic::metadata::MetadataMap;
 
@@ -37,6 +38,7 @@ impl FetchClient {
     pub(super) fn on(
         connection: Purpose,
         peers: Peers,
+        broker: BrokerId,
         endpoint: String,
         limits: StreamLimits,
         stream_count: usize,
@@ -44,6 +46,7 @@ impl FetchClient {
         let stream = BrokerStream {
             peers,
             connection,
+            broker,
             endpoint,
             path: PATH,
             limits,

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use strom_locks::Mutex;
 use strom_proto::splice::SplicedMessage;
 use strom_proto::v1::{FetchHead, FetchQuery};
+use strom_types::BrokerId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{FetchClient, StreamCounts, StreamFailure, StreamLimits};
@@ -46,12 +47,19 @@ pub struct CatchUpQuery {
 }
 
 impl FetchStreams {
-    pub fn new(peers: &Peers, endpoint: &str, limits: StreamLimits, counts: StreamCounts) -> Self {
+    pub fn new(
+        peers: &Peers,
+        broker: BrokerId,
+        endpoint: &str,
+        limits: StreamLimits,
+        counts: StreamCounts,
+    ) -> Self {
         let backlog = counts.bulk().len();
         let stream = |connection| {
             FetchClient::on(
                 connection,
                 peers.clone(),
+                broker,
                 endpoint.to_owned(),
                 limits,
                 counts.tail + backlog,

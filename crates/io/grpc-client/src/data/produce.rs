@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicU64;
 use strom_proto::splice::{self, Payload, SplicedMessage};
 use strom_proto::v1::{ProduceHead, ProduceReplyHead};
 use strom_telemetry::trace_context;
+use strom_types::BrokerId;
 use tokio::sync::{Mutex, oneshot};
 use tonic::metadata::MetadataMap;
 use uuid::Uuid;
@@ -60,11 +61,18 @@ pub struct ProduceClients {
 }
 
 impl ProduceClients {
-    pub fn new(peers: &Peers, endpoint: &str, limits: StreamLimits, counts: StreamCounts) -> Self {
+    pub fn new(
+        peers: &Peers,
+        broker: BrokerId,
+        endpoint: &str,
+        limits: StreamLimits,
+        counts: StreamCounts,
+    ) -> Self {
         let on = |connection| {
             ProduceClient::on(
                 Purpose::Produce(connection),
                 peers.clone(),
+                broker,
                 endpoint.to_owned(),
                 limits,
             )
@@ -85,14 +93,21 @@ impl ProduceClients {
 
 impl ProduceClient {
     /// A stream on the broker's data connection.
-    pub fn new(peers: Peers, endpoint: String, limits: StreamLimits) -> Self {
-        Self::on(Purpose::Data, peers, endpoint, limits)
+    pub fn new(peers: Peers, broker: BrokerId, endpoint: String, limits: StreamLimits) -> Self {
+        Self::on(Purpose::Data, peers, broker, endpoint, limits)
     }
 
-    fn on(connection: Purpose, peers: Peers, endpoint: String, limits: StreamLimits) -> Self {
+    fn on(
+        connection: Purpose,
+        peers: Peers,
+        broker: BrokerId,
+        endpoint: String,
+        limits: StreamLimits,
+    ) -> Self {
         let stream = BrokerStream {
             peers,
             connection,
+            broker,
             endpoint,
             path: PATH,
             limits,
@@ -186,7 +201,7 @@ mod tests {
             queue_bytes: 1024,
             ..StreamLimits::default()
         };
-        let client = ProduceClient::new(peers, BROKER.into(), limits);
+        let client = ProduceClient::new(peers, BrokerId(1), BROKER.into(), limits);
         let submit = || async {
             let payload = Payload::from(Bytes::from(vec![0; 1024]));
             client

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use strom_proto::splice::{Payload, SplicedMessage};
 use strom_proto::v1::{ShareReplyHead, ShareRequestHead, ShareSessionEnd};
 use strom_telemetry::trace_context;
+use strom_types::BrokerId;
 use tokio::sync::{Mutex, oneshot};
 use tokio::task::JoinHandle;
 use tonic::metadata::MetadataMap;
@@ -31,10 +32,17 @@ pub struct ShareClient {
 }
 
 impl ShareClient {
-    pub fn new(peers: &Peers, endpoint: &str, limits: StreamLimits, counts: StreamCounts) -> Self {
+    pub fn new(
+        peers: &Peers,
+        broker: BrokerId,
+        endpoint: &str,
+        limits: StreamLimits,
+        counts: StreamCounts,
+    ) -> Self {
         let stream = |number| BrokerStream {
             peers: peers.clone(),
             connection: Purpose::Backlog(counts.connection_of(number)),
+            broker,
             endpoint: endpoint.to_owned(),
             path: PATH,
             limits,

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use prost::Message;
 use strom_proto::splice::{self, SplicedMessage, SplicedSender, SplicedStream};
+use strom_types::{BrokerId, Identity};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::metadata::MetadataMap;
@@ -21,6 +22,7 @@ pub(super) struct BrokerStream<Q, R, A> {
     pub(super) peers: Peers,
     /// Selects the connection for the stream.
     pub(super) connection: Purpose,
+    pub(super) broker: BrokerId,
     pub(super) endpoint: String,
     pub(super) path: &'static str,
     pub(super) limits: StreamLimits,
@@ -103,7 +105,7 @@ where
         let unreachable = |reason: String| StreamFailure::Unreachable(reason);
         let transport = self
             .peers
-            .transport(&self.endpoint, self.connection)
+            .transport(Identity::Broker(self.broker), &self.endpoint, self.connection)
             .map_err(|e| unreachable(e.to_string()))?;
         let transport = transport.map_request(|mut request: http::Request<_>| {
             request

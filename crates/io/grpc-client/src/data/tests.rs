@@ -7,6 +7,7 @@ use http::{Request, Response};
 use strom_locks::Mutex;
 use strom_proto::splice::{self, FETCH_STREAMS_HEADER, SplicedMethods, SplicedServer};
 use strom_proto::v1::{FetchHead, FetchQuery};
+use strom_types::BrokerId;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -79,7 +80,13 @@ fn limits() -> StreamLimits {
 async fn produce_streams_have_their_own_connections_except_in_large_clusters() {
     for (cores, brokers, expected) in [(2, 3, (4, 4)), (16, 3, (16, 16)), (16, 200, (4, 1))] {
         let (broker, endpoint) = SilentBroker::start().await;
-        let clients = ProduceClients::new(&Peers::new(), &endpoint, limits(), counts(cores, brokers));
+        let clients = ProduceClients::new(
+            &Peers::new(),
+            BrokerId(1),
+            &endpoint,
+            limits(),
+            counts(cores, brokers),
+        );
         let name = clients.of_client(7).stream().await.unwrap().name();
         assert_eq!(broker.streams_and_connections(), (1, 1));
         for client in 0..40 {
@@ -94,7 +101,7 @@ async fn produce_streams_have_their_own_connections_except_in_large_clusters() {
 async fn fetch_streams_grow_with_the_cores_and_have_their_own_connections() {
     for (cores, tail, backlog) in [(2, 1, 4), (16, 8, 16)] {
         let (broker, endpoint) = SilentBroker::start().await;
-        let streams = FetchStreams::new(&Peers::new(), &endpoint, limits(), counts(cores, 3));
+        let streams = FetchStreams::new(&Peers::new(), BrokerId(1), &endpoint, limits(), counts(cores, 3));
         for _ in 0..20 {
             streams.tailing().query(FetchQuery::default()).await.unwrap();
         }

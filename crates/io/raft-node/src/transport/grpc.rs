@@ -9,7 +9,7 @@ use strom_locks::Mutex;
 use strom_proto::v1::raft_client::RaftClient;
 use strom_proto::v1::{RaftEnvelope, RaftSnapshotChunk};
 use strom_transport::{ConnectionTimeouts, Connector, Endpoint, InternalTls};
-use strom_types::NodeId;
+use strom_types::{Identity, NodeId};
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -90,7 +90,8 @@ impl GrpcTransport {
     fn connectors(&self, id: RaftId, endpoints: &[String]) -> Result<Arc<[Connector]>, EndpointError> {
         let connector = |text: &String| {
             let address: Endpoint = text.parse()?;
-            Connector::new(address, self.tls.clone(), ConnectionTimeouts::QUORUM)
+            let connector = Connector::new(address, self.tls.clone(), ConnectionTimeouts::QUORUM);
+            connector.map(|connector| connector.expecting([Identity::Controller]))
         };
         let connectors: Result<_, _> = endpoints.iter().map(connector).collect();
         connectors.map_err(|error| EndpointError::Invalid {

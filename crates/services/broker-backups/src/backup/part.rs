@@ -213,7 +213,7 @@ impl Backup {
         let image = (self.inner.images)();
         let endpoint = image.broker(writer).map(|broker| broker.endpoint.clone());
         let endpoint = endpoint.ok_or_else(|| unreachable("it is not registered".to_owned()))?;
-        let transport = self.inner.peers.control(&endpoint);
+        let transport = self.inner.peers.control(writer, &endpoint);
         let transport = transport.map_err(|error| unreachable(error.to_string()))?;
         let mut stub = BrokerControlClient::new(transport);
         let answer = timeout(REPORT_MAX, stub.collect_restore_point(report)).await;

@@ -28,7 +28,7 @@ pub(super) async fn free_space(peers: &Peers, image: &Image) -> BTreeMap<BrokerI
 }
 
 async fn free_space_of(peers: &Peers, broker: &BrokerImage) -> Option<(BrokerId, u64)> {
-    let mut stub = BrokerControlClient::new(peers.control(&broker.endpoint).ok()?);
+    let mut stub = BrokerControlClient::new(peers.control(broker.id, &broker.endpoint).ok()?);
     let answer = timeout(
         ANSWER_MAX,
         stub.describe_log_dirs(v1::DescribeLogDirsRequest::default()),

@@ -144,7 +144,7 @@ impl Fetcher {
         let unreachable = |reason: String| StreamError::Unreachable(reason);
         let transport = parts
             .peers
-            .replication(&endpoint, self.id.stream)
+            .replication(self.id.leader, &endpoint, self.id.stream)
             .map_err(|e| unreachable(e.to_string()))?;
         let (sender, body) = splice::channel(FOLLOWER_QUEUE_BYTES);
         let hello = FollowerHello {

@@ -50,7 +50,7 @@ pub(super) async fn fetch(
     let call = async {
         let transport = parts
             .peers
-            .data(&source.endpoint)
+            .data(source.id, &source.endpoint)
             .map_err(|error| error.to_string())?;
         let (sender, body) = splice::channel(FOLLOWER_QUEUE_BYTES);
         let sent = sender.send(SplicedMessage::new(request, Payload::new())).await;

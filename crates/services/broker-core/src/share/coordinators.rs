@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
 use crate::broker_context::Images;
-use crate::coordinator::coordinator_endpoint;
+use crate::coordinator::coordinator_broker;
 
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Time limit for one call. The coordinator answers a write when its replicas have it.
@@ -123,9 +123,9 @@ impl ShareGroupCoordinators {
         F: Future<Output = Result<(i32, Vec<T>), tonic::Status>>,
     {
         let image: &Image = &(self.images)();
-        let endpoint = coordinator_endpoint(image, GROUP_METADATA_TOPIC, group_id);
-        let endpoint = endpoint.ok_or(ErrorCode::CoordinatorNotAvailable)?;
-        let transport = self.peers.control(endpoint);
+        let broker = coordinator_broker(image, GROUP_METADATA_TOPIC, group_id);
+        let broker = broker.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        let transport = self.peers.control(broker.id, &broker.endpoint);
         let transport = transport.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
         let coordinator = ShareGroupCoordinatorClient::new(transport)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -136,7 +136,7 @@ impl ShareGroupCoordinators {
             Ok((0, replies)) => Ok(replies),
             Ok((error, _)) => Err(error_code(error)),
             Err(status) => {
-                debug!(%endpoint, %status, "cannot reach a share group's coordinator");
+                debug!(endpoint = %broker.endpoint, %status, "cannot reach a share group's coordinator");
                 Err(ErrorCode::CoordinatorNotAvailable)
             }
         }

@@ -75,7 +75,7 @@ impl ShareMetrics {
         );
         registry.register(
             "kafka_server_share_group_metrics_record_acknowledgement_count",
-            "Acknowledgements of share groups, by type",
+            "Acknowledgements of share groups, by type. One for several consecutive records can count once",
             self.acknowledged_records.clone(),
         );
         registry.register(
@@ -105,7 +105,7 @@ impl ShareMetrics {
         );
         registry.register(
             "strom_share_partition_load_seconds",
-            "Time until a share partition was loaded from its group's coordinator",
+            "Time until a share partition was loaded from its group's coordinator, after the first fetch or a change of leader",
             self.load_seconds.clone(),
         );
         for (_, ack_type) in COUNTED_TYPES {

@@ -30,6 +30,7 @@ impl Producers {
         }
         let client = ProduceClient::new(
             self.peers.clone(),
+            broker.id,
             broker.endpoint.clone(),
             StreamLimits::default(),
         );

@@ -142,7 +142,7 @@ impl Markers {
             let endpoint = self.cluster.image().broker(broker).map(|b| b.endpoint.clone());
             let (peers, reports) = (self.peers.clone(), self.reports.clone());
             self.running.spawn(async move {
-                let outcomes = write(&peers, endpoint.as_deref().unwrap_or_default(), &markers).await;
+                let outcomes = write(&peers, broker, endpoint.as_deref().unwrap_or_default(), &markers).await;
                 reports.report_all(markers, outcomes);
                 Some(broker)
             });
@@ -220,7 +220,12 @@ async fn recheck(cluster: &Cluster, absent: Vec<TopicPartition>) -> Vec<(TopicPa
 }
 
 /// Returns one error code for each partition.
-async fn write(peers: &Peers, endpoint: &str, markers: &[QueuedMarker]) -> Result<Vec<i32>, ErrorCode> {
+async fn write(
+    peers: &Peers,
+    broker: BrokerId,
+    endpoint: &str,
+    markers: &[QueuedMarker],
+) -> Result<Vec<i32>, ErrorCode> {
     let markers = markers.iter().map(|queued| v1::TxnMarker {
         producer_id: queued.marker.producer.id.get(),
         producer_epoch: queued.marker.producer.epoch.get().into(),
@@ -235,8 +240,10 @@ async fn write(peers: &Peers, endpoint: &str, markers: &[QueuedMarker]) -> Resul
         timeout_ms: u32::try_from(REPLICATION_MAX.as_millis()).unwrap_or(u32::MAX),
     };
     let call = async {
-        let mut broker = BrokerControlClient::new(peers.control(endpoint).map_err(|e| e.to_string())?);
-        let reply = broker.write_txn_markers(request).await;
+        let transport = peers.control(broker, endpoint).map_err(|e| e.to_string())?;
+        let reply = BrokerControlClient::new(transport)
+            .write_txn_markers(request)
+            .await;
         reply.map_err(|status| status.to_string())
     };
     let failure = match timeout(ANSWER_MAX, call).await {

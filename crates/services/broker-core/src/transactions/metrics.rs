@@ -26,18 +26,22 @@ impl TransactionMetrics {
         let inner = &self.inner;
         for (name, help, gauge) in [
             (
-                "ids",
+                "strom_transactions_ids",
                 "Transactional ids that this broker coordinates",
                 &inner.transactional_ids,
             ),
-            ("ongoing", "Transactions that are open", &inner.ongoing),
             (
-                "ending",
+                "strom_transactions_ongoing",
+                "Transactions that are open",
+                &inner.ongoing,
+            ),
+            (
+                "strom_transactions_ending",
                 "Transactions whose markers are being written",
                 &inner.ending,
             ),
         ] {
-            registry.register(format!("strom_transactions_{name}"), help, gauge.clone());
+            registry.register(name, help, gauge.clone());
         }
         registry.register(
             "strom_transactions_timed_out",

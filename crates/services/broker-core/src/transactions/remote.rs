@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use crate::broker_context::Images;
-use crate::coordinator::coordinator_endpoint;
+use crate::coordinator::coordinator_broker;
 use crate::partition::{JoiningPartitions, PartitionJoin, TransactionCoordinators};
 use crate::partitions::Partitions;
 
@@ -80,14 +80,14 @@ impl RemoteCoordinators {
                 PartitionJoin::ByBatch => 2,
             },
         };
-        let endpoint = coordinator_endpoint(image, TRANSACTION_STATE_TOPIC, &joining.transactional_id);
-        let endpoint = endpoint.ok_or(ErrorCode::CoordinatorNotAvailable)?;
-        let transport = self.peers.control(endpoint);
+        let broker = coordinator_broker(image, TRANSACTION_STATE_TOPIC, &joining.transactional_id);
+        let broker = broker.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        let transport = self.peers.control(broker.id, &broker.endpoint);
         let transport = transport.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
         let mut coordinator = TransactionCoordinatorClient::new(transport);
         let reply = coordinator.add_partitions_to_txn(request).await;
         reply.map(|reply| reply.into_inner().errors).map_err(|status| {
-            debug!(%endpoint, %status, "cannot reach a transaction coordinator");
+            debug!(endpoint = %broker.endpoint, %status, "cannot reach a transaction coordinator");
             ErrorCode::CoordinatorNotAvailable
         })
     }

@@ -139,7 +139,7 @@ async fn call_replica(
         .filter(|other| !other.fenced);
     let other = other.ok_or("it is down. Start it, or reassign the partition without it")?;
     let transport = peers
-        .control(&other.endpoint)
+        .control(other.id, &other.endpoint)
         .map_err(|error| error.to_string())?;
     let mut client = BrokerControlClient::new(transport).max_decoding_message_size(2 * COPY_BYTES_MAX);
     match timeout(CALL_TIMEOUT, client.confirm_loss(request)).await {

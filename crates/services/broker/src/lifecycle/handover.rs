@@ -161,7 +161,7 @@ impl Handovers {
         let call = async {
             let transport = self
                 .peers
-                .control(&leader.endpoint)
+                .control(leader.id, &leader.endpoint)
                 .map_err(|error| error.to_string())?;
             let reply = BrokerControlClient::new(transport).await_release(request).await;
             reply.map_err(|status| status.message().to_owned())

@@ -58,7 +58,7 @@ impl RemoteLogs {
             leader_epoch: manifest.leader_epoch.get(),
             sequence: manifest.sequence,
         };
-        let transport = self.inner.peers.control(&other.endpoint);
+        let transport = self.inner.peers.control(other.id, &other.endpoint);
         let mut client = BrokerControlClient::new(transport.map_err(|error| error.to_string())?);
         match timeout(CALL_TIMEOUT, client.find_manifest(request)).await {
             Ok(Ok(reply)) => Ok(reply.into_inner().found),

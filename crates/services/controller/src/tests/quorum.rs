@@ -91,7 +91,7 @@ async fn follower_that_names_the_leader(client: &ControllerClient, peers: &Peers
         let leader = leader(client).await;
         let follower = (1..=3).find(|node| *node != leader).expect("three");
         let follower = socket(dir, follower).1;
-        let mut stub = Stub::new(peers.control(&follower).expect("an endpoint"));
+        let mut stub = Stub::new(peers.any_node(&follower).expect("an endpoint"));
         let reply = stub.create_topics(v1::CreateTopicsRequest::default()).await;
         let error = reply.err().as_ref().map(from_status);
         let names_leader = |error: &v1::ServiceError| {

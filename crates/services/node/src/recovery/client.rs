@@ -9,7 +9,7 @@ pub(super) const MESSAGE_BYTES_MAX: usize = 256 << 20;
 
 /// It connects at its first call.
 pub fn recovery_client(peers: &Peers, endpoint: &str) -> Result<RecoveryClient<Transport>, Status> {
-    let transport = peers.control(endpoint);
+    let transport = peers.any_node(endpoint);
     let transport = transport.map_err(|error| Status::invalid_argument(error.to_string()))?;
     Ok(RecoveryClient::new(transport).max_decoding_message_size(MESSAGE_BYTES_MAX))
 }

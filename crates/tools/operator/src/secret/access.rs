@@ -36,6 +36,9 @@ pub(super) fn check_adoption(user: &Object, secret: &Secret) -> Result<(), Failu
 }
 
 fn check(name: &str, secret: &Secret, is_in_use: bool) -> Result<(), Failure> {
+    if is_in_use {
+        return Ok(());
+    }
     if label(secret, "app.kubernetes.io/part-of") == Some("strom") && label(secret, "helm.sh/chart").is_some()
     {
         return Err(Reason::SecretNotAllowed.because(format!(
@@ -43,7 +46,7 @@ fn check(name: &str, secret: &Secret, is_in_use: bool) -> Result<(), Failure> {
              another Secret"
         )));
     }
-    match is_in_use || label(secret, SOURCE_LABEL) == Some("true") {
+    match label(secret, SOURCE_LABEL) == Some("true") {
         true => Ok(()),
         false => Err(Reason::SecretNotAllowed.because(format!(
             "the Secret {name} lacks the label {SOURCE_LABEL}=true; add it if every KafkaUser of the namespace may \

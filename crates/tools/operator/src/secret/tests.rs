@@ -115,14 +115,15 @@ fn a_user_cannot_take_over_a_secret_by_its_name() {
 }
 
 #[test]
-fn the_secrets_of_the_chart_are_never_used() {
+fn a_new_user_never_gets_a_secret_of_the_chart() {
     let labels = [
         ("app.kubernetes.io/part-of", "strom"),
         ("helm.sh/chart", "strom-1.0.0"),
         (SOURCE_LABEL, "true"),
     ];
     let of_chart = secret("one", &labels);
-    refusal(apply(&ready_at(2, reader(PASSWORD)), &of_chart, None));
-    let namesake = ready_at(2, user(&Value::Null, &json!({})));
+    refusal(apply(&ready_at(1, reader(PASSWORD)), &of_chart, None));
+    apply(&ready_at(2, reader(PASSWORD)), &of_chart, None).unwrap();
+    let namesake = user(&Value::Null, &json!({}));
     refusal(apply(&namesake, &Secret::default(), Some(&of_chart)));
 }

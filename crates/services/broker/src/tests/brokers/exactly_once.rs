@@ -7,7 +7,7 @@ use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::transaction_coordinator_client::TransactionCoordinatorClient;
 use strom_proto::v1::{self, ProduceHead, TxnProducer};
-use strom_types::{ErrorCode, ProducerEpoch, ProducerId, TopicId, TopicIdPartition};
+use strom_types::{BrokerId, ErrorCode, ProducerEpoch, ProducerId, TopicId, TopicIdPartition};
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{
@@ -82,7 +82,11 @@ impl Client {
 
     fn stub(&self) -> TransactionCoordinatorClient<strom_grpc_client::Transport> {
         let peers = &self.cluster.node(3).peers;
-        TransactionCoordinatorClient::new(peers.control(&endpoint(self.coordinator)).unwrap())
+        TransactionCoordinatorClient::new(
+            peers
+                .control(BrokerId(self.coordinator), &endpoint(self.coordinator))
+                .unwrap(),
+        )
     }
 
     /// Returns the error code and the offset of the record.

@@ -5,7 +5,7 @@ use strom_proto::v1::{
     FetchHead, FetchPartition, FetchQuery, FetchRequestHead, fetch_request_head::Request as Asked,
 };
 use strom_replication::Acks;
-use strom_types::ErrorCode;
+use strom_types::{BrokerId, ErrorCode};
 use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
 
@@ -24,7 +24,11 @@ impl Consumer {
     }
 
     pub(super) async fn of(cluster: &Cluster, broker: i32) -> Self {
-        let transport = cluster.node(3).peers.data(&endpoint(broker)).unwrap();
+        let transport = cluster
+            .node(3)
+            .peers
+            .data(BrokerId(broker), &endpoint(broker))
+            .unwrap();
         let (queries, body) = splice::channel(1 << 20);
         let path = "/strom.v1.BrokerData/Fetch";
         let replies = splice::open(transport, path, MetadataMap::new(), body, 1 << 20).await;

@@ -2,6 +2,7 @@
 
 use strom_proto::splice::{self, SplicedMessage, SplicedStream};
 use strom_proto::v1::{ProduceHead, ProducePartition, ProduceReplyHead, follower_head::Message};
+use strom_types::BrokerId;
 use tonic::metadata::MetadataMap;
 
 use super::cluster::{Settings, key};
@@ -24,7 +25,7 @@ async fn a_large_batch_is_sent_in_one_piece() {
         }],
         ..Default::default()
     };
-    let transport = cluster.node(2).peers.data("local:broker-1").unwrap();
+    let transport = cluster.node(2).peers.data(BrokerId(1), "local:broker-1").unwrap();
     let (sender, body) = splice::channel(1 << 20);
     let path = "/strom.v1.BrokerData/Produce";
     let mut replies: SplicedStream<ProduceReplyHead> =

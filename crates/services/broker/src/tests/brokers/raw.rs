@@ -60,7 +60,7 @@ pub(super) fn position(key: TopicIdPartition, fetch_offset: i64) -> FollowerPosi
 impl RawFollower {
     /// Opens a stream to broker 1.
     pub(super) async fn open(cluster: &Cluster) -> Self {
-        let transport = cluster.node(2).peers.data("local:broker-1").unwrap();
+        let transport = cluster.node(2).peers.data(BrokerId(1), "local:broker-1").unwrap();
         let (sender, body) = splice::channel(1 << 20);
         let path = strom_broker_core::replication::PATH;
         let messages = splice::open(transport, path, MetadataMap::new(), body, 64 << 20)

@@ -6,7 +6,7 @@ use strom_proto::convert::{error_code, topic_id_bytes};
 use strom_proto::splice::{self, SplicedMessage, SplicedStream};
 use strom_proto::v1::metadata_record::Record;
 use strom_proto::v1::{self, ProduceHead, ProducePartition, ProducePartitionReply, ProduceReplyHead};
-use strom_types::{ErrorCode, Offset};
+use strom_types::{BrokerId, ErrorCode, Offset};
 use tonic::metadata::MetadataMap;
 
 use super::cluster::{Cluster, Settings, key};
@@ -36,7 +36,7 @@ async fn produce(
         }],
         ..Default::default()
     };
-    let transport = cluster.node(2).peers.data("local:broker-1").unwrap();
+    let transport = cluster.node(2).peers.data(BrokerId(1), "local:broker-1").unwrap();
     let (sender, body) = splice::channel(1 << 20);
     let path = "/strom.v1.BrokerData/Produce";
     let opened = splice::open(transport, path, MetadataMap::new(), body, 1 << 20).await;

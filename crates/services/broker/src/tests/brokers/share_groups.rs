@@ -13,7 +13,7 @@ use strom_proto::v1::{
 };
 use strom_records::BatchIter;
 use strom_replication::{Acks, RoleKind};
-use strom_types::{ErrorCode, GROUP_METADATA_TOPIC, TopicId, TopicIdPartition};
+use strom_types::{BrokerId, ErrorCode, GROUP_METADATA_TOPIC, TopicId, TopicIdPartition};
 use tokio::time::{Instant, timeout};
 use tonic::metadata::MetadataMap;
 
@@ -42,7 +42,11 @@ type AcknowledgedRanges<'a> = &'a [(i64, i64, &'a [u8])];
 
 impl Gateway {
     pub(super) async fn to(cluster: &Cluster, broker: i32) -> Self {
-        let transport = cluster.node(3).peers.data(&endpoint(broker)).unwrap();
+        let transport = cluster
+            .node(3)
+            .peers
+            .data(BrokerId(broker), &endpoint(broker))
+            .unwrap();
         let (requests, body) = splice::channel(1 << 20);
         let path = "/strom.v1.ShareData/Share";
         let replies = splice::open(transport, path, MetadataMap::new(), body, 1 << 24).await;

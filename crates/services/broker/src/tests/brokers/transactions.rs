@@ -7,7 +7,7 @@ use strom_proto::splice::{self, SplicedMessage, SplicedSender, SplicedStream};
 use strom_proto::v1::{self, ProduceHead, ProducePartition, ProduceReplyHead};
 use strom_records::{BatchBuilder, NewRecord};
 use strom_replication::Acks;
-use strom_types::{ErrorCode, ProducerEpoch, ProducerId};
+use strom_types::{BrokerId, ErrorCode, ProducerEpoch, ProducerId};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tonic::metadata::MetadataMap;
 
@@ -69,7 +69,11 @@ impl Producer {
     }
 
     pub(super) async fn to(cluster: &Cluster, broker: i32) -> Self {
-        let transport = cluster.node(3).peers.data(&endpoint(broker)).unwrap();
+        let transport = cluster
+            .node(3)
+            .peers
+            .data(BrokerId(broker), &endpoint(broker))
+            .unwrap();
         let (requests, body) = splice::channel(1 << 20);
         let path = "/strom.v1.BrokerData/Produce";
         let replies = splice::open(transport, path, MetadataMap::new(), body, 1 << 20).await;
