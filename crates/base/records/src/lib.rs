@@ -50,7 +50,8 @@ pub use legacy::{
 pub use merge::merge_batches;
 pub use policy::ProducePolicy;
 pub use record::{
-    BorrowedRecord, Headers, MAX_DECOMPRESSED_BYTES, Record, RecordHeader, RecordIter, decompressed_bytes_max,
+    BorrowedRecord, Headers, MAX_DECOMPRESSED_BYTES, MAX_STORED_BATCH_BYTES, Record, RecordHeader,
+    RecordIter, decompressed_bytes_max,
 };
 pub use resend::{Resend, ResendError, as_produced, resend_at};
 pub use search::{find_timestamp, offset_of_max_timestamp};

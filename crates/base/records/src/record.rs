@@ -16,6 +16,9 @@ use crate::varint::{ByteSource, Reader};
 /// of 1 MiB costs a broker less than 64 MiB.
 pub const MAX_DECOMPRESSED_BYTES: usize = 48 << 20;
 
+/// The limit for decompressing a batch that is stored already. The topic's limit would not do, because it may have been lowered.
+pub const MAX_STORED_BATCH_BYTES: usize = 1 << 30;
+
 /// The maximum size of a decompressed batch in a topic with this `max.message.bytes`. Brokers accept no more.
 pub fn decompressed_bytes_max(max_message_bytes: impl TryInto<usize>) -> usize {
     MAX_DECOMPRESSED_BYTES.max(max_message_bytes.try_into().unwrap_or(0))

@@ -24,3 +24,7 @@ pub(crate) use partition_reader::Order;
 pub(crate) use read_one::read_one;
 pub(crate) use search::{Search, SearchScope};
 pub(crate) use tail::{Tail, TailEvent, tail};
+
+/// Limit for a decompressed batch. All users share this process, so it gets no larger than an uncompressed batch that
+/// the client accepts.
+const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;

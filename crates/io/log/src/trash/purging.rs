@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::io;
 
 use bytes::Bytes;
-use strom_records::{Batch, MAX_DECOMPRESSED_BYTES, RetainedRecords, retain_records, without_records};
+use strom_records::{Batch, MAX_STORED_BATCH_BYTES, RetainedRecords, retain_records, without_records};
 use strom_trash::purges::{PurgeScope, PurgeScopes, may_copy};
 use strom_trash::{EntryId, TrashEntry};
 use strom_types::{Offset, TopicIdPartition};
@@ -284,7 +284,7 @@ pub(crate) fn without_records_below(batch: &Batch, floor: Offset) -> io::Result<
         let horizon = header
             .delete_horizon_ms()
             .unwrap_or_else(|| unix_ms().saturating_add(HORIZON_MS));
-        let filtered = retain_records(batch, horizon, MAX_DECOMPRESSED_BYTES, |record| {
+        let filtered = retain_records(batch, horizon, MAX_STORED_BATCH_BYTES, |record| {
             record.offset >= floor
         });
         match filtered.map_err(io::Error::other)?.retained {

@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use strom_records::{Codec, Compression, MAX_DECOMPRESSED_BYTES};
+
 use super::*;
 
 #[test]
@@ -21,6 +23,28 @@ fn a_purge_waits_for_the_room_to_rewrite_a_segment() {
     disk.set_capacity(1 << 20);
     complete_purges(&dir);
     assert!(dir.trash().logs_without_room().is_empty() && !grep(&disk, &root(), 0));
+}
+
+#[test]
+fn a_purge_splits_a_batch_above_the_default_limit() {
+    let (dir, _) = on(&FaultStorage::default(), manual());
+    let log = dir.log(id(0), "orders", LogConfig::default()).unwrap();
+    let mut batch = BatchBuilder::new().compression(Compression::of(Codec::Zstd));
+    for size in [MAX_DECOMPRESSED_BYTES, 1] {
+        let value = vec![0; size];
+        let record = NewRecord {
+            value: Some(&value),
+            ..NewRecord::default()
+        };
+        batch.push(&record).unwrap();
+    }
+    log.append_as_leader(batch.build().unwrap(), lead(0)).unwrap();
+    write_and_flush(&dir);
+    log.set_config(config());
+    fill(&dir, 0).set_log_start_offset(1).unwrap();
+    dir.housekeep().unwrap();
+    dir.trash().follow(purge(false, 1));
+    complete_purges(&dir);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use strom_backup_reader::StoredRecords;
 use strom_records::{
-    BatchBuilder, BatchHeader, BatchIter, Compression, MAX_DECOMPRESSED_BYTES, without_records,
+    BatchBuilder, BatchHeader, BatchIter, Compression, MAX_STORED_BATCH_BYTES, without_records,
 };
 use strom_types::Offset;
 
@@ -32,7 +32,7 @@ fn rewritten(read: &StoredRecords, start: Offset) -> Option<StoredRecords> {
         ..first.header
     };
     let mut builder = BatchBuilder::replacing(&header, Compression::of(header.codec().ok()?));
-    for record in first.records(MAX_DECOMPRESSED_BYTES).ok()? {
+    for record in first.records(MAX_STORED_BATCH_BYTES).ok()? {
         let record = record.ok()?;
         if record.offset >= start {
             builder.push_record(&record).ok()?;
@@ -82,7 +82,7 @@ mod tests {
             .unwrap();
         batch.verify_crc().unwrap();
         assert_eq!((batch.header.base_offset, batch.header.next_offset()), (1, 3));
-        let records = batch.records(MAX_DECOMPRESSED_BYTES).unwrap().flatten();
+        let records = batch.records(MAX_STORED_BATCH_BYTES).unwrap().flatten();
         assert!(
             records
                 .map(|record| (record.offset, record.timestamp))

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use strom_record_filter::Filter;
-use strom_records::{MAX_DECOMPRESSED_BYTES, Record};
+use strom_records::{MAX_STORED_BATCH_BYTES, Record};
 use strom_types::{ErrorCode, Offset};
 use tokio::time::Instant;
 
@@ -205,7 +205,7 @@ impl<'a> Printer<'a> {
                     error.to_string(),
                 )
             };
-            for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
+            for record in batch.records(MAX_STORED_BATCH_BYTES).map_err(unreadable)? {
                 let record = record.map_err(unreadable)?;
                 if record.offset < fetched.from || self.is_past_end(&fetched.key, record.offset) {
                     continue;

@@ -7,10 +7,11 @@ use serde::Serialize;
 use strom_kafka_client::consume::fetch::{FetchSettings, FetchedPartition, Fetcher};
 use strom_kafka_client::consume::offsets::{EARLIEST, LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, Deadline, TopicPartition};
-use strom_records::{BatchHeader, MAX_DECOMPRESSED_BYTES, Record};
+use strom_records::{BatchHeader, Record};
 use strom_types::{ErrorCode, Offset};
 use tokio::time::timeout;
 
+use super::DECOMPRESSED_BYTES_MAX;
 use super::deserializer::Deserializer;
 use super::message::{LIST_LIMITS, Message};
 use super::outcome::find_outcomes;
@@ -333,7 +334,7 @@ impl BrowseRequest<'_> {
                 return Ok(false);
             }
             scanned.bytes += u64::try_from(batch.header.total_len()).unwrap_or(0);
-            for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
+            for record in batch.records(DECOMPRESSED_BYTES_MAX).map_err(unreadable)? {
                 let record = record.map_err(unreadable)?;
                 if !window.range.contains(&record.offset) {
                     continue;

@@ -5,9 +5,10 @@ use std::time::Duration;
 use strom_kafka_client::consume::fetch::{FetchSettings, Fetcher};
 use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs};
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
-use strom_records::{BatchHeader, MAX_DECOMPRESSED_BYTES, Record};
+use strom_records::{BatchHeader, Record};
 use strom_types::Offset;
 
+use super::DECOMPRESSED_BYTES_MAX;
 use crate::error::{ApiError, ErrorKind};
 
 /// The record at an offset, and the header of its batch.
@@ -52,7 +53,7 @@ pub(crate) async fn read_one(
         for batch in fetcher.next().await?.iter().flat_map(|part| &part.batches) {
             let unreadable =
                 |error: strom_records::RecordError| KafkaError::Records(key.to_string(), error.to_string());
-            for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
+            for record in batch.records(DECOMPRESSED_BYTES_MAX).map_err(unreadable)? {
                 let record = record.map_err(unreadable)?;
                 if record.offset == offset {
                     return Ok((record, batch.header));

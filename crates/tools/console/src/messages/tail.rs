@@ -6,10 +6,10 @@ use serde::Serialize;
 use strom_kafka_client::consume::fetch::{FetchSettings, FetchedPartition, Fetcher};
 use strom_kafka_client::consume::offsets::{LATEST, OffsetSpecs, Offsets};
 use strom_kafka_client::{Client, Deadline, TopicPartition};
-use strom_records::MAX_DECOMPRESSED_BYTES;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
+use super::DECOMPRESSED_BYTES_MAX;
 use super::deserializer::Deserializer;
 use super::message::{LIST_LIMITS, Message};
 use super::search::Search;
@@ -105,7 +105,7 @@ impl Tail {
             )
         };
         for batch in &part.batches {
-            for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
+            for record in batch.records(DECOMPRESSED_BYTES_MAX).map_err(unreadable)? {
                 let record = record.map_err(unreadable)?;
                 if record.offset < part.from || !self.search.matches(&record, &self.deserializer).await {
                     continue;

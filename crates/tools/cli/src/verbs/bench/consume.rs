@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use strom_records::MAX_DECOMPRESSED_BYTES;
+use strom_records::MAX_STORED_BATCH_BYTES;
 use tokio::time::{Instant, sleep_until};
 
 use super::report::{Report, Throughput};
@@ -164,7 +164,7 @@ fn count(fetched: &FetchedPartition, headers_only: bool) -> Result<(u64, u64), K
         let unreadable = |error: strom_records::RecordError| {
             KafkaError::Records(fetched.key.to_string(), error.to_string())
         };
-        for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
+        for record in batch.records(MAX_STORED_BATCH_BYTES).map_err(unreadable)? {
             let record = record.map_err(unreadable)?;
             records += 1;
             let length = |field: &Option<bytes::Bytes>| field.as_ref().map_or(0, |bytes| bytes.len() as u64);

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 use strom_log::inspect::{Batches, Contents, Fault, entries, open, topic_of};
+use strom_records::MAX_STORED_BATCH_BYTES;
 
 use super::entry::{
     AbortedEntry, BatchEntry, Entry, EpochEntry, OffsetEntry, ProducerEntry, RecordEntry, SealEntry,
@@ -16,7 +17,6 @@ use crate::output::{Block, Output, Table};
 
 /// Rows whose columns are aligned together.
 const ROWS_MAX: usize = 1_000;
-const DECOMPRESSED_BYTES_MAX: usize = 1 << 30;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct DumpArgs {
@@ -127,7 +127,7 @@ fn records(batches: Batches, topic: Option<&str>, lines: &mut Lines<'_>) -> Resu
             position: placed.position,
             what,
         };
-        match placed.batch.records(DECOMPRESSED_BYTES_MAX) {
+        match placed.batch.records(MAX_STORED_BATCH_BYTES) {
             Err(error) => return lines.fail(&fault(error.to_string())),
             Ok(records) => {
                 for record in records {

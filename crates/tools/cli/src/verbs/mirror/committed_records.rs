@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use strom_records::{MAX_DECOMPRESSED_BYTES, Record, RecordError};
+use strom_records::{MAX_STORED_BATCH_BYTES, Record, RecordError};
 use strom_types::Offset;
 
 use crate::kafka::consume::fetch::{FetchSettings, Fetcher};
@@ -34,7 +34,7 @@ pub(super) async fn read_committed(
     let (mut position, mut deadline) = (offsets.start, client.deadline());
     while position < offsets.end {
         for batch in fetcher.next().await?.iter().flat_map(|fetched| &fetched.batches) {
-            for record in batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)? {
+            for record in batch.records(MAX_STORED_BATCH_BYTES).map_err(unreadable)? {
                 let record = record.map_err(unreadable)?;
                 if (position..offsets.end).contains(&record.offset) {
                     take(&record);

@@ -7,7 +7,7 @@ use strom_config::CleanupPolicy;
 use strom_kafka_codec::messages::describe_mirrors_response::MirrorTopic;
 use strom_operations::mirror_status::state_of;
 use strom_operations::partition_names::named;
-use strom_records::{MAX_DECOMPRESSED_BYTES, RecordError};
+use strom_records::{MAX_STORED_BATCH_BYTES, RecordError};
 use tokio::time::{Instant, timeout_at};
 
 use crate::kafka::admin::configs::ConfigEntry;
@@ -77,7 +77,7 @@ async fn has_positions(client: &Client, topic: &MirrorTopic) -> Result<bool, Kaf
         .is_some_and(|&next| next < offsets.end)
     {
         for batch in fetcher.next().await?.iter().flat_map(|one| &one.batches) {
-            let mut records = batch.records(MAX_DECOMPRESSED_BYTES).map_err(unreadable)?;
+            let mut records = batch.records(MAX_STORED_BATCH_BYTES).map_err(unreadable)?;
             if let Some(record) = records.next().transpose().map_err(unreadable)? {
                 return Ok(record.key.as_deref().is_some_and(is_position_key));
             }

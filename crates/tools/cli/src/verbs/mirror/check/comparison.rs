@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_records::{Batch, MAX_DECOMPRESSED_BYTES, Record, RecordError, TimestampType};
+use strom_records::{Batch, MAX_STORED_BATCH_BYTES, Record, RecordError, TimestampType};
 use strom_types::Offset;
 
 /// Limit of offsets that are reported for one comparison.
@@ -74,7 +74,7 @@ fn records<'a>(
 ) -> Result<BTreeMap<Offset, Record>, RecordError> {
     let mut records = BTreeMap::new();
     for batch in batches {
-        for record in batch.records(MAX_DECOMPRESSED_BYTES)? {
+        for record in batch.records(MAX_STORED_BATCH_BYTES)? {
             let mut record = record?;
             if batch.header.timestamp_type() == TimestampType::LogAppendTime {
                 // Each cluster sets its own time in records that are copied back.
@@ -90,7 +90,7 @@ fn records<'a>(
 
 #[cfg(test)]
 mod tests {
-    use strom_records::{BatchBuilder, NewRecord};
+    use strom_records::{BatchBuilder, Codec, Compression, MAX_DECOMPRESSED_BYTES, NewRecord};
     use strom_types::LeaderEpoch;
 
     use super::*;
@@ -117,6 +117,24 @@ mod tests {
             differing,
         } = compare(source, copy, 10, is_compacted).unwrap();
         (until, records, differing)
+    }
+
+    #[test]
+    fn a_batch_above_the_default_limit_is_compared() {
+        let value = vec![0; MAX_DECOMPRESSED_BYTES];
+        let record = NewRecord {
+            value: Some(&value),
+            ..Default::default()
+        };
+        let mut large = BatchBuilder::new()
+            .base_offset(10)
+            .compression(Compression::of(Codec::Zstd));
+        large.push(&record).unwrap();
+        let source = [Batch::whole(large.build().unwrap()).unwrap()];
+        assert_eq!(
+            compared(&source, &[batch(10, 1, &["a"])], false),
+            (11, 1, vec![10])
+        );
     }
 
     #[test]
