@@ -146,6 +146,27 @@ test("after an expired session, the login returns to the same page", async (t) =
   assertNoErrors();
 });
 
+test("the login page warns if the password would travel in clear text", async (t) => {
+  const server = await open(t, page, "login", "");
+  const warning = "This connection is not encrypted";
+  await page.getByLabel("Password").waitFor();
+  assert.equal(await page.getByText(warning).count(), 0, "a loopback address is secure");
+  const remote = await page.context().browser().newPage();
+  t.after(() => remote.close());
+  await remote.addInitScript(() => Object.defineProperty(window, "isSecureContext", { value: false }));
+  await remote.goto(server.url);
+  await waitForText(remote, warning);
+});
+
+test("a drain shows whether it ends with the console", async (t) => {
+  const { cluster } = await open(t, page, "healthy", "");
+  const drain = { broker: 1, total: 9, left: 9, stuck: [], error: null, running: true };
+  cluster.drains.push({ ...drain, needs_console: false }, { ...drain, broker: 2, needs_console: true });
+  await go(page, "moves");
+  await waitForText(page, "drained");
+  assert.equal(await page.getByText("the console runs the drain").count(), 1);
+});
+
 test("a read-only console has no controls for changes", async (t) => {
   await open(t, page, "read-only", "brokers/1");
   await waitForText(page, "Read-only");

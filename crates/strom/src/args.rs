@@ -244,6 +244,12 @@ pub(crate) struct ConsoleArgs {
     /// Address to listen on for browsers
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8080")]
     pub listen: HostPort,
+    /// PEM file with the certificate and its intermediate certificates, to serve HTTPS; renewed files are reloaded
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    pub tls_certificate: Option<PathBuf>,
+    /// PEM file with the unencrypted private key of the certificate
+    #[arg(long, value_name = "FILE", requires = "tls_certificate")]
+    pub tls_key: Option<PathBuf>,
     /// Allow changes, within the permissions of each user [default: true if users log in, otherwise false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub allow_changes: Option<bool>,
@@ -259,7 +265,8 @@ const CONSOLE_EXAMPLES: &str = "\
 Examples:
   strom console                    for the node on this machine, at http://127.0.0.1:8080
   strom console --allow-changes
-  strom console -b kafka-1:9092 --command-config sasl.properties --listen :8080 --mask '*:password'
+  strom console -b kafka-1:9092 --command-config sasl.properties --mask '*:password'
+  strom console --listen :8443 --tls-certificate console.crt --tls-key console.key
   strom console --cluster prod=prod.properties --cluster test=test.properties --oidc-config company.properties";
 
 fn key_value(text: &str) -> Result<(String, String), String> {

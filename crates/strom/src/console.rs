@@ -4,7 +4,8 @@ use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
 
 use strom_console::{
-    Config, ConnectCluster, Console, Gateways, OidcConfig, Properties, SchemaRegistry, UserSecurity,
+    Config, ConnectCluster, Console, ConsoleTls, Gateways, OidcConfig, Properties, SchemaRegistry,
+    UserSecurity,
 };
 use strom_settings::{HostPort, Listeners, SecurityProtocol, Settings, Sources, load};
 use strom_tasks::{Clock, Shutdown};
@@ -37,13 +38,17 @@ async fn serve(args: ConsoleArgs) -> Result<(), ProcessError> {
         let message = format!("{}: {error}; choose another address with --listen", args.listen);
         io::Error::new(error.kind(), message)
     })?;
+    let files = args.tls_certificate.clone().zip(args.tls_key.clone());
+    let tls = files.map(|(certificate, key)| ConsoleTls::read(certificate, key));
+    let scheme = if tls.is_some() { "https" } else { "http" };
     let console = Console {
+        tls: tls.transpose().map_err(io::Error::other)?,
         oidc: oidc(args.oidc_config.as_ref()).map_err(io::Error::other)?,
         clusters: clusters(args).map_err(io::Error::other)?,
         clock: Clock::system(),
     };
     // The console also works without a standard output.
-    let _ = writeln!(io::stdout(), "console  http://{}", listener.local_addr()?);
+    let _ = writeln!(io::stdout(), "console  {scheme}://{}", listener.local_addr()?);
     Ok(console.run(listener, shutdown).await?)
 }
 
@@ -168,6 +173,7 @@ pub(crate) async fn run_in_node(
             ..Config::new("default", bootstrap, UserSecurity::default())
         }],
         oidc: None,
+        tls: None,
         clock: Clock::system(),
     };
     if let Err(error) = console.run(listener, shutdown).await {

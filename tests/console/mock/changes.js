@@ -6,6 +6,8 @@ import { SCHEMA_CHANGES } from "./schemas.js";
 
 export { RequestError };
 
+const NEW_DRAIN = { error: null, running: true, needs_console: false };
+
 export function change(cluster, path, body) {
   const route = path
     .map((part, i) => ((path[0] === "topics" || path[0] === "brokers") && i === 1 ? ":" : part))
@@ -212,7 +214,7 @@ function reassign(cluster, { broker, partitions, to, execute }) {
       })),
     );
     if (partitions === null)
-      cluster.drains.push({ broker, total: leaving.length, left: moves.length, stuck, error: null, running: true });
+      cluster.drains.push({ ...NEW_DRAIN, broker, total: leaving.length, left: moves.length, stuck });
   }
   return {
     executed: Boolean(execute),

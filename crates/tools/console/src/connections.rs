@@ -1,4 +1,5 @@
-//! Limits open connections, because the console of a broker shares the broker's file descriptors.
+//! Accepts connections with or without TLS, and limits them because the console of a broker shares the broker's file
+//! descriptors.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,12 +9,16 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::serve::Listener;
+use strom_transport::Socket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep};
 
-/// Further connections are accepted when one of these closes.
+use crate::tls::ConsoleTls;
+
+/// This includes those in their TLS handshake. Further connections are accepted when one of these closes.
 const CONNECTIONS_MAX: usize = 500;
 /// Time without traffic after which a connection is closed. Live views send keep-alives more often than that.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -21,12 +26,18 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct Connections {
     listener: TcpListener,
     permits: Arc<Semaphore>,
+    tls: Option<ConsoleTls>,
+    handshakes: JoinSet<io::Result<(Connection, SocketAddr)>>,
 }
 
 impl Connections {
-    pub(crate) fn new(listener: TcpListener) -> Self {
-        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        Connections { listener, permits }
+    pub(crate) fn new(listener: TcpListener, tls: Option<ConsoleTls>) -> Self {
+        Connections {
+            listener,
+            permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            tls,
+            handshakes: JoinSet::new(),
+        }
     }
 }
 
@@ -35,14 +46,26 @@ impl Listener for Connections {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
-        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
-        let (stream, address) = Listener::accept(&mut self.listener).await;
-        let connection = Connection {
-            stream,
-            idle: Box::pin(sleep(IDLE_MAX)),
-            _permit: permit,
-        };
-        (connection, address)
+        loop {
+            let admitted = async {
+                let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
+                (Listener::accept(&mut self.listener).await, permit)
+            };
+            tokio::select! {
+                ((socket, address), permit) = admitted => {
+                    let Some(tls) = self.tls.clone() else {
+                        return (Connection::new(socket, permit), address);
+                    };
+                    self.handshakes.spawn(async move {
+                        Ok((Connection::new(tls.accept(socket).await?, permit), address))
+                    });
+                }
+                Some(joined) = self.handshakes.join_next() => match joined.map_err(io::Error::other).flatten() {
+                    Ok(connection) => return connection,
+                    Err(error) => tracing::debug!(%error, "a TLS handshake with the console has failed"),
+                },
+            }
+        }
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -51,12 +74,20 @@ impl Listener for Connections {
 }
 
 pub(crate) struct Connection {
-    stream: TcpStream,
+    stream: Box<dyn Socket>,
     idle: Pin<Box<Sleep>>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Connection {
+    fn new(stream: impl Socket + 'static, permit: Option<OwnedSemaphorePermit>) -> Self {
+        Connection {
+            stream: Box::new(stream),
+            idle: Box::pin(sleep(IDLE_MAX)),
+            _permit: permit,
+        }
+    }
+
     fn reset_idle_timer(&mut self) {
         self.idle.set(sleep(IDLE_MAX));
     }
@@ -100,6 +131,7 @@ impl AsyncWrite for Connection {
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncReadExt;
+    use tokio::net::TcpStream;
     use tokio::time::timeout;
 
     use super::*;
@@ -109,8 +141,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut connections = Connections {
-            listener,
             permits: Arc::new(Semaphore::new(1)),
+            ..Connections::new(listener, None)
         };
         let _idle = TcpStream::connect(address).await.unwrap();
         let (mut first, _) = Listener::accept(&mut connections).await;

@@ -62,6 +62,8 @@ pub(crate) struct Drain {
     /// The last error, until a step succeeds.
     error: Option<String>,
     running: bool,
+    /// The cluster has no controller that drains brokers, so this process starts the moves.
+    needs_console: bool,
 }
 
 impl Drain {
@@ -96,7 +98,7 @@ impl Drains {
             .collect();
         for broker in requests.draining.iter().copied().filter(|_| requests.is_planned) {
             let drain = all.entry(broker).or_default();
-            (drain.broker, drain.running) = (broker, true);
+            (drain.broker, drain.running, drain.needs_console) = (broker, true, false);
             drain.update(&DrainState::of(&requests, &BTreeSet::from([broker])));
         }
         all.into_values().collect()
@@ -119,6 +121,7 @@ impl Drains {
             total,
             left: total,
             running: true,
+            needs_console: !steps.is_in_controller(),
             ..Drain::default()
         };
         if let Some((_, before)) = self.0.lock().insert(broker, (begun, stop.clone())) {

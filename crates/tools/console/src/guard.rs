@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 
 use crate::app::App;
 use crate::error::{ApiError, ErrorKind};
+use crate::tls::Https;
 
 const HEADERS: [(HeaderName, &str); 6] = [
     (
@@ -48,7 +49,8 @@ pub(crate) async fn guard(State(app): State<Arc<App>>, request: Request, next: N
 }
 
 async fn call_api(app: &App, request: Request, next: Next) -> Result<Response, ApiError> {
-    check_site(request.method(), request.headers())?;
+    let is_https = request.extensions().get::<Https>().is_some();
+    check_site(request.method(), request.headers(), is_https)?;
     // If users log in, a page with another host name has no session cookie, so the name needs no check.
     if !app.needs_login() {
         check_name(request.headers(), &app.host_names)?;
@@ -63,11 +65,14 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 
 /// Browsers send `Sec-Fetch-Site` with TLS and on localhost. Otherwise, they send `Origin` with requests that change
 /// things.
-fn check_site(method: &Method, headers: &HeaderMap) -> Result<(), ApiError> {
+fn check_site(method: &Method, headers: &HeaderMap, is_https: bool) -> Result<(), ApiError> {
     let is_own = match (text(headers, "sec-fetch-site"), text(headers, "origin")) {
         (Some(site), _) => ["same-origin", "none"].contains(&site),
         (None, Some(origin)) if !method.is_safe() => {
-            let host = origin.split_once("://").map(|(_, host)| host);
+            let origin = origin
+                .split_once("://")
+                .filter(|(scheme, _)| !is_https || *scheme == "https");
+            let host = origin.map(|(_, host)| host);
             // A proxy may forward the name under which the browser reached it.
             host.is_some()
                 && ["host", "x-forwarded-host"]
@@ -122,7 +127,7 @@ mod tests {
 
     #[test]
     fn requests_from_other_sites_are_refused() {
-        let post = |pairs: &[_]| check_site(&Method::POST, &headers(pairs)).is_ok();
+        let post = |pairs: &[_]| check_site(&Method::POST, &headers(pairs), false).is_ok();
         assert!(post(&[("sec-fetch-site", "same-origin")]));
         assert!(!post(&[("sec-fetch-site", "cross-site")]));
         assert!(!post(&[
@@ -143,7 +148,7 @@ mod tests {
         ]));
         // Clients other than browsers send neither header.
         assert!(post(&[("host", "kafka:8080")]));
-        assert!(check_site(&Method::GET, &headers(&[("sec-fetch-site", "cross-site")])).is_err());
+        assert!(check_site(&Method::GET, &headers(&[("sec-fetch-site", "cross-site")]), false).is_err());
     }
 
     #[test]

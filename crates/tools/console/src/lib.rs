@@ -32,6 +32,7 @@ mod schemas;
 mod server;
 mod service_error;
 mod sessions;
+mod tls;
 mod user;
 
 #[cfg(test)]
@@ -44,3 +45,4 @@ pub use server::Console;
 pub use strom_http_clients::connect::{ConnectAddress, ConnectCluster};
 pub use strom_http_clients::registry::SchemaRegistry;
 pub use strom_kafka_client::{Address, Bootstrap, ClientSecurity, Properties, UserSecurity};
+pub use tls::{ConsoleTls, TlsError};

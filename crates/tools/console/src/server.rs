@@ -1,9 +1,11 @@
 //! The HTTP server of the console.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use futures::future::join_all;
 use strom_tasks::{Clock, Shutdown};
 use tokio::net::TcpListener;
@@ -14,6 +16,7 @@ use crate::clusters::Clusters;
 use crate::config::Config;
 use crate::connections::Connections;
 use crate::oidc::OidcConfig;
+use crate::tls::{ConsoleTls, Https};
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(20);
 /// How often to look for tokens that expire soon. Some providers issue tokens for one minute.
@@ -33,6 +36,8 @@ pub struct Console {
     pub clusters: Vec<Config>,
     /// The identity provider for single sign-on.
     pub oidc: Option<OidcConfig>,
+    /// Without it, the console serves HTTP.
+    pub tls: Option<ConsoleTls>,
     pub clock: Clock,
 }
 
@@ -40,10 +45,27 @@ impl Console {
     /// Serves on `listener` until the shutdown. The console also starts without the clusters. Its pages then report that
     /// they are unreachable.
     pub async fn run(self, listener: TcpListener, shutdown: Shutdown) -> io::Result<()> {
+        if self.tls.is_some() && self.oidc.as_ref().is_some_and(|oidc| !oidc.returns_to_https()) {
+            return Err(io::Error::other(
+                "oidc.redirect.url must start with https://, because the console has a TLS certificate",
+            ));
+        }
+        let address = listener.local_addr()?;
+        if self.exposes_logins(address.ip()) {
+            tracing::warn!(
+                %address,
+                "logins travel in clear text unless a proxy adds TLS; set --tls-certificate and --tls-key"
+            );
+        }
         let clusters = Clusters::new(self.clusters, self.oidc, &self.clock, &shutdown)?;
         let clusters = Arc::new(clusters);
+        let mut routes = clusters.routes();
+        if let Some(tls) = &self.tls {
+            routes = routes.layer(Extension(Https));
+            tokio::spawn(tls.clone().watch(shutdown.clone()));
+        }
         let stop = shutdown.clone();
-        let served = axum::serve(Connections::new(listener), clusters.routes())
+        let served = axum::serve(Connections::new(listener, self.tls), routes)
             .with_graceful_shutdown(async move { stop.cancelled().await });
         let served = async { served.await };
         let recorded = join_all(clusters.apps.iter().map(|app| Box::pin(record(app))));
@@ -54,6 +76,15 @@ impl Console {
             _ = recorded => Ok(()),
             () = async { shutdown.cancelled().await; sleep(GRACE).await } => Ok(()),
         }
+    }
+
+    /// Whether other machines can log in at this address without TLS. The address for single sign-on can show that a proxy
+    /// adds it.
+    pub(crate) fn exposes_logins(&self, address: IpAddr) -> bool {
+        let has_logins =
+            self.oidc.is_some() || self.clusters.iter().any(|config| config.security.needs_login());
+        let has_tls = self.tls.is_some() || self.oidc.as_ref().is_some_and(OidcConfig::returns_to_https);
+        has_logins && !has_tls && !address.is_loopback()
     }
 }
 

@@ -9,6 +9,7 @@ mod connectors;
 mod fake_cluster;
 mod fake_connect;
 mod fake_registry;
+mod https;
 mod identity_provider;
 mod login;
 mod messages;

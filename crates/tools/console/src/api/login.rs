@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
@@ -15,6 +16,7 @@ use crate::error::{ApiError, ErrorKind, Json};
 use crate::input::Input;
 use crate::oidc::AuthorizationResponse;
 use crate::sessions::{Credentials, Session};
+use crate::tls::Https;
 
 #[derive(Serialize)]
 pub(super) struct SessionInfo {
@@ -81,6 +83,7 @@ pub(super) async fn begin_single_sign_on(
 
 pub(super) async fn log_in(
     State(app): State<Arc<App>>,
+    https: Option<Extension<Https>>,
     headers: HeaderMap,
     Input(given): Input<LoginInput>,
 ) -> Result<Response, ApiError> {
@@ -95,7 +98,11 @@ pub(super) async fn log_in(
         (LoginInput::Password { user, password }, _)
             if app.needs_login() && app.identity_provider().is_none() =>
         {
-            log_in_with_password(&app, &headers, user, &password).await
+            let has_https_proxy = headers
+                .get("x-forwarded-proto")
+                .is_some_and(|proto| proto == "https");
+            let uses_tls = https.is_some() || has_https_proxy;
+            log_in_with_password(&app, &headers, uses_tls, user, &password).await
         }
         _ => Err(ApiError::bad_request("this cluster does not use this login")),
     }
@@ -105,6 +112,7 @@ pub(super) async fn log_in(
 async fn log_in_with_password(
     app: &App,
     headers: &HeaderMap,
+    uses_tls: bool,
     user: String,
     password: &str,
 ) -> Result<Response, ApiError> {
@@ -126,15 +134,12 @@ async fn log_in_with_password(
     let info = session_info(app, Some(&session)).await;
     app.sessions.close(headers);
     let secret = app.sessions.open(&user, session, end, app.clock.mono());
-    let cookie = [(header::SET_COOKIE, session_cookie(&secret, headers))];
+    let cookie = [(header::SET_COOKIE, session_cookie(&secret, uses_tls))];
     Ok((cookie, info).into_response())
 }
 
 /// The cookie has no path, so browsers send it to `api/`, also if a proxy adds a prefix to the path.
-fn session_cookie(secret: &str, headers: &HeaderMap) -> String {
-    let uses_tls = headers
-        .get("x-forwarded-proto")
-        .is_some_and(|proto| proto == "https");
+fn session_cookie(secret: &str, uses_tls: bool) -> String {
     cookie(SESSION_COOKIE, secret, if uses_tls { "; Secure" } else { "" })
 }
 

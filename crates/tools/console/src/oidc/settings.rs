@@ -92,6 +92,11 @@ impl OidcConfig {
         })
     }
 
+    /// Whether browsers reach the console with TLS: its own, or that of a proxy.
+    pub(crate) fn returns_to_https(&self) -> bool {
+        web_address(&self.redirect_url).is_ok_and(|address| address.scheme() == Some(&Scheme::HTTPS))
+    }
+
     /// The provider's host, for users.
     pub(super) fn provider_name(&self) -> String {
         let host = self.issuer.parse::<Uri>().ok();

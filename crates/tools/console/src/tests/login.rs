@@ -19,7 +19,7 @@ use crate::{ClientSecurity, UserSecurity};
 const GOOD: &[u8] = b"\0alice\0secret";
 
 /// Accepts logins of alice while `knows_alice` is set. Closes the connection on any other request.
-async fn start_broker(knows_alice: Arc<AtomicBool>) -> FakeBroker {
+pub(super) async fn start_broker(knows_alice: Arc<AtomicBool>) -> FakeBroker {
     FakeBroker::start(move |call| match call.key {
         ApiKey::ApiVersions => call.basics(&[]),
         _ => authenticate(call, knows_alice.load(Ordering::Relaxed)).unwrap_or(Answer::Hangup),
@@ -49,7 +49,7 @@ fn authenticate(call: &Call, knows_alice: bool) -> Option<Answer> {
     }
 }
 
-fn properties(text: &str) -> Result<UserSecurity, String> {
+pub(super) fn properties(text: &str) -> Result<UserSecurity, String> {
     UserSecurity::of(&Properties::parse(text))
 }
 

@@ -39,6 +39,13 @@ function passwordForm(page, entered) {
   return form(
     {},
     enter,
+    // Only the browser knows whether a proxy adds TLS, or whether its connection stays on its machine.
+    !window.isSecureContext &&
+      notice(
+        "warn",
+        "This connection is not encrypted, so others in the network can read your password. ",
+        "Start the console with --tls-certificate and --tls-key, or use a proxy with TLS.",
+      ),
     textField(page, "user", "Name", {
       autocomplete: "username",
       autocapitalize: "none",

@@ -84,6 +84,13 @@ function drains(drains) {
           { class: "quiet" },
           `You can now stop this broker and remove it with strom broker forget ${drain.broker}`,
         ),
+      drain.running &&
+        drain.needs_console &&
+        notice(
+          "warn",
+          "In this cluster, the console runs the drain. ",
+          "If the console stops or the cluster rejects your login, start the drain again to continue it.",
+        ),
       drain.error && notice("bad", visible(drain.error)),
       stuckNotice(drain.stuck),
     );
