@@ -8,7 +8,7 @@ use strom_cli::{
 };
 use strom_config::{KeyPlacement, placement};
 use strom_node::NodeConfig;
-use strom_settings::{Assignment, Settings, Sources, Verdict, examine, is_secret};
+use strom_settings::{Assignment, DIRECT_LISTENERS, Settings, Sources, Verdict, examine, is_secret};
 use strom_types::Role;
 
 use crate::{controller_connection, sandbox, settings};
@@ -85,9 +85,16 @@ fn load(files: &[PathBuf]) -> (ConfigReport, Option<NodeConfig>) {
 
 /// Points out unsafe settings of the listeners. The error is the reason why the node would not start.
 fn check_listeners(keys: &mut [CheckedKey], node: &NodeConfig) -> Result<(), String> {
-    for warning in node.check_listeners().map_err(|error| error.to_string())? {
-        for key in keys.iter_mut().filter(|key| key.key == warning.key) {
-            add_remark(key, warning.text.clone());
+    let unsafe_settings = node.check_security().map_err(|error| error.to_string())?;
+    for key in keys {
+        for setting in &unsafe_settings {
+            if setting.key == key.key {
+                add_remark(key, setting.to_string());
+            }
+        }
+        if key.key == DIRECT_LISTENERS {
+            node.direct_address_warnings()
+                .for_each(|warning| add_remark(key, warning));
         }
     }
     Ok(())
@@ -257,6 +264,16 @@ mod tests {
         assert_eq!(report.problem, None);
         let key = report.keys.iter().find(|key| key.key == url).unwrap();
         assert!(key.reason.as_ref().unwrap().contains("tokens of any issuer"));
+    }
+
+    #[test]
+    fn a_java_class_for_principals_is_pointed_out() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("server.properties");
+        std::fs::write(&file, "principal.builder.class=com.example.Builder\n").unwrap();
+        let (report, _) = load(&[file]);
+        assert_eq!(report.problem, None);
+        assert!(report.keys[0].reason.as_ref().unwrap().contains("deny with ACLs"));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, Error, OtherError, RootCertStore};
+use x509_parser::prelude::X509Version;
 
 use crate::der::element;
 use crate::path::{Algorithms, Certificate, Path, Purpose, Refusal, may_be_accepted};
@@ -70,8 +71,8 @@ impl Trust {
             intermediates,
             now,
         } = peer;
-        // As in Java, a certificate in the truststore does not need an authority.
-        if self.certificates.contains(certificate) || self.is_renewed(certificate) {
+        // As in Java, a certificate in the truststore does not need an authority. Neither does its renewal.
+        if self.certificates.contains(certificate) || has_name_and_key(&self.subjects, certificate) {
             return Ok(Certificate::parse(certificate)?.check_time(now)?);
         }
         let error = match by_webpki() {
@@ -95,20 +96,14 @@ impl Trust {
         Err(self.explained(error, &peer))
     }
 
-    /// Whether it is a renewal of a trusted certificate, with the same name and key.
-    fn is_renewed(&self, certificate: &CertificateDer<'_>) -> bool {
-        let Ok(own) = Certificate::parse(certificate) else {
-            return false;
-        };
-        let parts = (
-            element(own.parsed.subject().as_raw()),
-            element(own.parsed.public_key().raw),
-        );
-        let (Some((name, _)), Some((key, _))) = parts else {
-            return false;
-        };
-        let mut trusted = self.subjects.roots.iter();
-        trusted.any(|one| one.subject.as_ref() == name && one.subject_public_key_info.as_ref() == key)
+    /// Whether the key of an accepted certificate can sign certificates that are accepted too.
+    pub fn can_sign(&self, certificate: &CertificateDer<'_>) -> bool {
+        if has_name_and_key(&self.subjects, certificate) {
+            return has_name_and_key(&self.authorities, certificate);
+        }
+        // It would be an intermediate authority, which needs version 3.
+        Certificate::parse(certificate)
+            .is_ok_and(|own| own.parsed.version() == X509Version::V3 && own.is_authority())
     }
 
     /// Adds the cause and a solution if the certificates show them.
@@ -134,6 +129,22 @@ impl Trust {
         };
         refusal.map_or(error, |refusal| E::Other(OtherError(Arc::new(refusal))).into())
     }
+}
+
+/// Whether the store has this certificate, or another one with the same name and key.
+fn has_name_and_key(store: &RootCertStore, certificate: &CertificateDer<'_>) -> bool {
+    let Ok(own) = Certificate::parse(certificate) else {
+        return false;
+    };
+    let parts = (
+        element(own.parsed.subject().as_raw()),
+        element(own.parsed.public_key().raw),
+    );
+    let (Some((name, _)), Some((key, _))) = parts else {
+        return false;
+    };
+    let mut trusted = store.roots.iter();
+    trusted.any(|one| one.subject.as_ref() == name && one.subject_public_key_info.as_ref() == key)
 }
 
 /// The certificates that the peer presents, and the current time.

@@ -61,6 +61,10 @@ impl PlainUsers {
         self.0.is_empty()
     }
 
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.0.keys()
+    }
+
     /// Takes the same time for unknown users.
     pub fn authenticate(&self, message: &PlainMessage) -> bool {
         let password = self.0.get(&message.username);

@@ -98,6 +98,8 @@ pub enum FindingKind {
     NotChecked,
     UnsafeTopic,
     UnsafeDefault,
+    UnevenRacks,
+    UnsafeAccess,
     UnenforcedAcl,
     RegistryRisk,
     PausedRetention,

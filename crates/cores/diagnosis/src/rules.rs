@@ -19,6 +19,7 @@ mod order;
 mod outages;
 mod partitions;
 pub(crate) mod processes;
+mod racks;
 mod registry;
 mod restarts;
 pub(crate) mod restores;
@@ -28,6 +29,7 @@ pub(crate) mod services;
 mod settings;
 mod setup;
 mod transactions;
+mod unsafe_access;
 mod unsafe_settings;
 mod witnesses;
 
@@ -62,6 +64,8 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     registry::add(facts, &mut findings);
     risks::add(facts, &mut findings);
     unsafe_settings::add(facts, &mut findings);
+    unsafe_access::add(facts, &mut findings);
+    racks::add(facts, &mut findings);
     setup::add(facts, &mut findings);
     losses::add(facts, &mut findings);
     if findings

@@ -14,6 +14,7 @@ mod processes;
 mod replicas;
 mod risks;
 mod setup;
+mod unsafe_access;
 mod unusable_logs;
 
 use strom_proto::v1::{NodeDescription, NodeStatus};

@@ -33,7 +33,7 @@ use crate::readiness;
 use crate::registration;
 use crate::server::{BoundListener, Listeners};
 use crate::stance;
-use crate::status_reports;
+use crate::status_reports::StatusSources;
 
 const COMPONENT: &str = "gateway";
 
@@ -147,7 +147,13 @@ impl App {
         } = self;
         let (id, stance) = (Uuid::new_v4(), watch::Sender::new(GatewayStance::Serving));
         let request = registration::request(id, gateway.config(), &listeners);
-        let registration = request.clone();
+        let status = StatusSources {
+            gateway: &gateway,
+            registration: request.clone(),
+            admin_address,
+            securities: BoundListener::securities(&listeners),
+            stance: stance.subscribe(),
+        };
         let reports = quota_reports::report(&gateway, request.gateway_id.clone());
         let prepared = Notify::new();
         // Other gateways send clients to registered ones, so the registration ends before the listeners close.
@@ -172,14 +178,7 @@ impl App {
         let (controller, metadata) = (gateway.controller().clone(), gateway.metadata().clone());
         let clock = gateway.clock().clone();
         let reporter = StatusReporter::new(controller, metadata, certificates, probes.clone(), clock);
-        let statuses = status_reports::report(
-            &gateway,
-            &registration,
-            admin_address,
-            reporter,
-            stance.subscribe(),
-            shutdown.clone(),
-        );
+        let statuses = status.report(reporter, shutdown.clone());
         tokio::select! {
             served = try_join(serve, statuses.map(Ok)) => served.map(drop),
             watched = watch => watched.map_err(RunError::Metadata),

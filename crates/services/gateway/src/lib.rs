@@ -42,10 +42,11 @@ mod slow_requests;
 mod stance;
 mod status_reports;
 mod tls;
+mod unsafe_settings;
 
 pub use app::{App, Environment};
 pub use config::GatewayConfig;
 pub use error::{BuildError, RunError};
 pub use kafka_listener::{KafkaListener, SchemaRegistryListener};
-pub use listener_settings::ListenerWarning;
 pub use server::{ListenerSecurityError, check_listener};
+pub use unsafe_settings::{UnsafeSetting, ignored_classes};

@@ -111,14 +111,6 @@ impl<'a> ListenerSettings<'a> {
     }
 }
 
-/// A setting that works, but is unsafe.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ListenerWarning {
-    /// The key as it is set, with its prefix.
-    pub key: String,
-    pub text: String,
-}
-
 /// Returns keys for listeners that do not exist. If a listener's name is misspelled or in capitals, the listener keeps
 /// its defaults, which may be open to everyone. As in Kafka, keys have names in lower case.
 pub(crate) fn keys_of_unknown_listeners<'a>(settings: &'a Settings, listeners: &[&str]) -> Vec<&'a str> {

@@ -133,6 +133,10 @@ impl ShareSessions {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.open.lock().is_empty()
+    }
+
     /// Call this after a request has added partitions. Otherwise the session could grow without limit.
     pub(crate) fn limit_unknown_partitions(
         &self,

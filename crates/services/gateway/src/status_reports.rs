@@ -1,6 +1,8 @@
-//! Reports the gateway's addresses and the problems of its clients to the active controller.
+//! Reports the gateway's addresses, its unsafe settings and the problems of its clients to the active controller.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use strom_config::configured_keys;
 use strom_grpc_client::StatusReporter;
@@ -12,37 +14,64 @@ use tokio::sync::watch;
 
 use crate::client_problems::connection_usage;
 use crate::gateway_state::GatewayState;
+use crate::server::ListenerSecurity;
+use crate::unsafe_settings::{UnsafeSetting, UnsafeSettingsLog, ignored_classes, missing_authorizer};
 
-/// Limits the size of a report.
+/// These limit the size of a report.
 const CONFLICTS_MAX: usize = 8;
+const JAAS_USERS_MAX: usize = 256;
 
-pub(crate) async fn report(
-    gateway: &GatewayState,
-    registration: &v1::RegisterGatewayRequest,
-    admin_address: SocketAddr,
-    reporter: StatusReporter,
-    stance: watch::Receiver<GatewayStance>,
-    shutdown: Shutdown,
-) {
-    let address = |listener: &v1::GatewayListener| match listener.host.contains(':') {
-        true => format!("[{}]:{}", listener.host, listener.bootstrap_port),
-        false => format!("{}:{}", listener.host, listener.bootstrap_port),
-    };
-    let listeners = &registration.listeners;
-    let names = configured_keys(gateway.config().settings.static_layer());
-    let status = || v1::NodeStatus {
-        addresses: listeners.iter().map(address).collect(),
-        problems: schema_id_conflicts(gateway),
-        listeners: listeners.iter().map(|listener| listener.name.clone()).collect(),
-        reads_from_own_rack: gateway.config().reads_from_own_rack,
-        has_direct_address: !registration.direct_addresses.is_empty(),
-        admin_address: admin_address.to_string(),
-        rack: gateway.config().rack.clone().unwrap_or_default(),
-        has_stepped_aside: *stance.borrow() == GatewayStance::SteppedAside,
-        configured_keys: Some(v1::ConfiguredKeys { names: names.clone() }),
-        ..client_status(gateway)
-    };
-    reporter.run(status, shutdown).await;
+/// What the reports are made of.
+pub(crate) struct StatusSources<'a> {
+    pub gateway: &'a GatewayState,
+    pub registration: v1::RegisterGatewayRequest,
+    pub admin_address: SocketAddr,
+    pub securities: Vec<Arc<ListenerSecurity>>,
+    pub stance: watch::Receiver<GatewayStance>,
+}
+
+impl StatusSources<'_> {
+    pub(crate) async fn report(self, reporter: StatusReporter, shutdown: Shutdown) {
+        let address = |listener: &v1::GatewayListener| match listener.host.contains(':') {
+            true => format!("[{}]:{}", listener.host, listener.bootstrap_port),
+            false => format!("{}:{}", listener.host, listener.bootstrap_port),
+        };
+        let (gateway, listeners) = (self.gateway, &self.registration.listeners);
+        let names = configured_keys(gateway.config().settings.static_layer());
+        let (jaas_users, mut log) = (self.jaas_users(), UnsafeSettingsLog::default());
+        let status = || v1::NodeStatus {
+            addresses: listeners.iter().map(address).collect(),
+            problems: [schema_id_conflicts(gateway), log.record(self.unsafe_settings())].concat(),
+            listeners: listeners.iter().map(|listener| listener.name.clone()).collect(),
+            reads_from_own_rack: gateway.config().reads_from_own_rack,
+            has_direct_address: !self.registration.direct_addresses.is_empty(),
+            admin_address: self.admin_address.to_string(),
+            rack: gateway.config().rack.clone().unwrap_or_default(),
+            has_stepped_aside: *self.stance.borrow() == GatewayStance::SteppedAside,
+            configured_keys: Some(v1::ConfiguredKeys { names: names.clone() }),
+            has_authorizer: Some(gateway.authorizer().is_some()),
+            jaas_users: jaas_users.clone(),
+            ..client_status(gateway)
+        };
+        reporter.run(status, shutdown).await;
+    }
+
+    fn unsafe_settings(&self) -> Vec<UnsafeSetting> {
+        let image = self.gateway.metadata().image();
+        let mut all = ignored_classes(&self.gateway.config().settings);
+        all.extend(missing_authorizer(self.gateway.authorizer(), &image));
+        for security in &self.securities {
+            all.extend(security.unsafe_settings(&image));
+        }
+        all
+    }
+
+    fn jaas_users(&self) -> Option<v1::JaasUsers> {
+        let names = BTreeSet::from_iter(self.securities.iter().flat_map(|security| security.jaas_users()));
+        (names.len() <= JAAS_USERS_MAX).then(|| v1::JaasUsers {
+            names: names.into_iter().cloned().collect(),
+        })
+    }
 }
 
 fn schema_id_conflicts(gateway: &GatewayState) -> Vec<v1::NodeProblem> {

@@ -1,5 +1,6 @@
 //! The TLS settings of one listener: its certificate, client certificates, and renewal without a restart.
 
+mod signing_clients;
 mod sources;
 
 use std::io;
@@ -18,9 +19,11 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tracing::{info, warn};
 
+use self::signing_clients::SigningClients;
 use self::sources::{Sources, StoreBytes};
 use crate::handshake_permits::HandshakePermits;
 use crate::listener_settings::ListenerSettings;
+use crate::unsafe_settings::UnsafeSetting;
 
 /// How often the files are checked for changes.
 const RELOAD_EVERY: Duration = Duration::from_secs(10);
@@ -60,6 +63,8 @@ struct LoadedStores {
     stores: StoreBytes,
     config: Arc<ServerConfig>,
     expires: Option<i64>,
+    /// `None` = no client certificates are requested.
+    signing_clients: Option<Arc<SigningClients>>,
 }
 
 impl ListenerTls {
@@ -75,7 +80,7 @@ impl ListenerTls {
         let provider = provider(settings).map_err(|problem| wrong("ssl.cipher.suites", problem))?;
         let sources = Sources::from_settings(settings, client_auth.is_some())?;
         let stores = sources.read().map_err(|(key, problem)| wrong(key, problem))?;
-        let (config, expires) = server_config(&sources, &stores, client_auth, &provider, &versions)
+        let loaded = load_stores(&sources, stores, client_auth, &provider, &versions)
             .map_err(|(key, problem)| wrong(key, problem))?;
         Ok(ListenerTls {
             listener,
@@ -83,11 +88,7 @@ impl ListenerTls {
             client_auth,
             provider,
             versions,
-            current: ArcSwap::from_pointee(LoadedStores {
-                stores,
-                config,
-                expires,
-            }),
+            current: ArcSwap::from_pointee(loaded),
         })
     }
 
@@ -100,13 +101,19 @@ impl ListenerTls {
         self.current.load().expires
     }
 
+    pub(crate) fn signing_clients(&self) -> Option<UnsafeSetting> {
+        let clients = self.current.load().signing_clients.clone();
+        clients?.unsafe_setting(&self.listener)
+    }
+
     /// Runs the handshake with one client.
     pub(crate) async fn accept(
         &self,
         socket: TcpStream,
         permits: &HandshakePermits,
     ) -> io::Result<(TlsStream<TcpStream>, TlsPeer)> {
-        let acceptor = TlsAcceptor::from(self.current.load().config.clone());
+        let loaded = self.current.load_full();
+        let acceptor = TlsAcceptor::from(loaded.config.clone());
         let accepted = permits.run(acceptor.accept(socket)).await;
         let stream = accepted.map_err(|error| match Refusal::of_handshake(&error) {
             Some(refusal) => io::Error::new(error.kind(), refusal.clone()),
@@ -118,8 +125,12 @@ impl ListenerTls {
             subject: certificate.and_then(|certificate| subject(certificate)),
             server_name: connection.server_name().map(str::to_owned),
         };
-        if certificate.is_some() && tls_peer.subject.is_none() {
-            return Err(io::Error::other("the client's certificate cannot be read"));
+        if let Some(certificate) = certificate {
+            let unreadable = || io::Error::other("the client's certificate cannot be read");
+            let subject = tls_peer.subject.as_ref().ok_or_else(unreadable)?;
+            if let Some(clients) = &loaded.signing_clients {
+                clients.record_login(certificate, subject);
+            }
         }
         Ok((stream, tls_peer))
     }
@@ -156,21 +167,21 @@ impl ListenerTls {
     /// Reads the files, and returns whether they have changed.
     pub(crate) fn reload(&self) -> Result<bool, Problem> {
         let stores = self.sources.read()?;
-        if self.current.load().stores == stores {
+        let old = self.current.load_full();
+        if old.stores == stores {
             return Ok(false);
         }
-        let (config, expires) = server_config(
+        let mut new = load_stores(
             &self.sources,
-            &stores,
+            stores,
             self.client_auth,
             &self.provider,
             &self.versions,
         )?;
-        self.current.store(Arc::new(LoadedStores {
-            stores,
-            config,
-            expires,
-        }));
+        if new.stores.truststore == old.stores.truststore {
+            new.signing_clients.clone_from(&old.signing_clients);
+        }
+        self.current.store(Arc::new(new));
         info!(
             listener = self.listener,
             "the listener's certificates were renewed"
@@ -182,15 +193,14 @@ impl ListenerTls {
 /// The configuration key, and what is wrong with its value.
 pub(crate) type Problem = (&'static str, String);
 
-/// Returns the TLS configuration and when its certificate expires.
-fn server_config(
+fn load_stores(
     sources: &Sources,
-    stores: &StoreBytes,
+    stores: StoreBytes,
     client_auth: Option<ClientAuth>,
     provider: &Arc<CryptoProvider>,
     versions: &[&'static SupportedProtocolVersion],
-) -> Result<(Arc<ServerConfig>, Option<i64>), Problem> {
-    let own = sources.key_chain(stores)?;
+) -> Result<LoadedStores, Problem> {
+    let own = sources.key_chain(&stores)?;
     let expires = own
         .certificates
         .first()
@@ -198,17 +208,23 @@ fn server_config(
     let builder = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(versions)
         .map_err(|error| ("ssl.enabled.protocols", error.to_string()))?;
-    let builder = match client_auth {
-        None => builder.with_no_client_auth(),
+    let (builder, signing_clients) = match client_auth {
+        None => (builder.with_no_client_auth(), None),
         Some(auth) => {
-            let check = Trust::new(sources.authorities(stores)?, provider.clone())
-                .and_then(|trust| ClientCheck::new(trust, auth));
-            builder
-                .with_client_cert_verifier(Arc::new(check.map_err(|problem| (sources::TRUSTSTORE, problem))?))
+            let wrong = |problem| (sources::TRUSTSTORE, problem);
+            let trust = Trust::new(sources.authorities(&stores)?, provider.clone()).map_err(wrong)?;
+            let check = ClientCheck::new(trust.clone(), auth).map_err(wrong)?;
+            let builder = builder.with_client_cert_verifier(Arc::new(check));
+            (builder, Some(Arc::new(SigningClients::new(trust))))
         }
     };
     let identity = identity(own, provider).map_err(|problem| (sources::KEYSTORE, problem))?;
-    Ok((Arc::new(builder.with_cert_resolver(identity)), expires))
+    Ok(LoadedStores {
+        stores,
+        config: Arc::new(builder.with_cert_resolver(identity)),
+        expires,
+        signing_clients,
+    })
 }
 
 /// As in Kafka, a listener with SASL requests client certificates only if `ssl.client.auth` is set for this listener.

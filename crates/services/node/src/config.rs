@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use strom_broker::BrokerConfig;
 use strom_controller::ControllerConfig;
-use strom_gateway::{GatewayConfig, ListenerSecurityError, ListenerWarning, check_listener};
+use strom_gateway::{GatewayConfig, ListenerSecurityError, UnsafeSetting, check_listener, ignored_classes};
 use strom_settings::{
     AddressError, DIRECT_LISTENERS, HostPort, Listener, ListenerError, Listeners, SCHEMA_REGISTRY_LISTENER,
     SecurityProtocol, Settings,
@@ -91,17 +91,34 @@ pub struct NodeConfig {
 
 impl NodeConfig {
     /// Checks the listeners' security configuration as at the start: keystores, users, principal mapping rules.
-    pub fn check_listeners(&self) -> Result<Vec<ListenerWarning>, ListenerSecurityError> {
-        let mut warnings = Vec::new();
+    pub fn check_security(&self) -> Result<Vec<UnsafeSetting>, ListenerSecurityError> {
+        let mut all = ignored_classes(&self.settings);
         for listener in self.listeners.iter().chain(&self.schema_registry) {
-            for warning in check_listener(&self.settings, &listener.name, listener.protocol)? {
+            for setting in check_listener(&self.settings, &listener.name, listener.protocol)? {
                 // The schema registry may have the name of another listener.
-                if !warnings.contains(&warning) {
-                    warnings.push(warning);
+                if !all.contains(&setting) {
+                    all.push(setting);
                 }
             }
         }
-        Ok(warnings)
+        Ok(all)
+    }
+
+    /// One for each listener whose direct address also stands for other brokers.
+    pub fn direct_address_warnings(&self) -> impl Iterator<Item = String> {
+        let ambiguous = self.listeners.iter().filter(|listener| {
+            listener.direct.is_some()
+                && !self.alone
+                && self.broker_ports.of(&listener.name).is_none()
+                && self.broker_hosts.of(&listener.name).is_none()
+        });
+        ambiguous.map(|listener| {
+            format!(
+                "the listener {} cannot distinguish requests for its own broker from those for others; set \
+                 strom.kafka.broker.ports",
+                listener.name
+            )
+        })
     }
 
     /// `alone` = the cluster has no other process, so no address for other services is needed.
@@ -397,6 +414,21 @@ pub(crate) mod tests {
                 "{refused}"
             );
         }
+    }
+
+    #[test]
+    fn a_direct_address_without_broker_ports_causes_a_warning() {
+        let warnings = |set: &str| {
+            let node = "node.id=0 process.roles=broker,gateway strom.controller.bootstrap=1@127.0.0.1:1";
+            config(&format!("{node} {set}"))
+                .unwrap()
+                .direct_address_warnings()
+                .count()
+        };
+        let direct = format!("{DIRECT_LISTENERS}=PLAINTEXT://b0:9092");
+        assert_eq!(warnings(""), 0);
+        assert_eq!(warnings(&direct), 1);
+        assert_eq!(warnings(&format!("{direct} strom.kafka.broker.ports=9100")), 0);
     }
 
     #[test]

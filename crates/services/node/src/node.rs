@@ -35,6 +35,9 @@ pub struct Node {
 
 impl Node {
     pub async fn bind(config: NodeConfig, environment: Environment) -> Result<Self, NodeError> {
+        for warning in config.direct_address_warnings() {
+            warn!("{warning}");
+        }
         let mut kafka = Vec::new();
         let broker = config.broker.as_ref().map(|broker| broker.broker_id);
         for listener in &config.listeners {

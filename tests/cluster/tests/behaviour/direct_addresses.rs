@@ -14,7 +14,8 @@ const JAVA: &str = "apache-kafka-java";
 const FREE_STANDING: u16 = 3;
 
 fn builder() -> ClusterBuilder {
-    Cluster::builder().brokers(3).gateways(4).direct_addresses()
+    let builder = Cluster::builder().brokers(3).gateways(4).direct_addresses();
+    builder.allow_log("set strom.kafka.broker.ports")
 }
 
 fn with_racks() -> ClusterBuilder {

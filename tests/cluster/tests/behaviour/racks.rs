@@ -7,7 +7,7 @@ use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::*;
 use strom_cluster::requests::*;
 use strom_cluster::until;
-use strom_kafka_codec::messages::{MetadataRequest, ProduceResponse};
+use strom_kafka_codec::messages::{MetadataRequest, ProduceResponse, ShareFetchRequest};
 use strom_testkit::{Cluster, ClusterBuilder, Member, Wiring};
 
 const TOPIC: &str = "zoned";
@@ -168,6 +168,31 @@ async fn a_connection_from_another_racks_outage_is_closed_after_it() {
     create_topic(&mut raw, TOPIC, 1, &[]).await;
     cluster.restart(Member::Gateway(1)).await;
     raw.expect_close().await;
+}
+
+#[tokio::test]
+async fn connections_that_could_lose_or_repeat_records_stay_open_after_an_outage() {
+    let mut cluster = during_an_outage(Cluster::builder()).await;
+    let mut producer = RawClient::connect(&cluster.gateway(0)).await;
+    create_topic(&mut producer, TOPIC, 1, &[]).await;
+    let request = produce_request(TOPIC, 0, batch(&["record"]), 0);
+    producer.send(PRODUCE, &request).await;
+    producer.call(METADATA, &MetadataRequest::default()).await;
+    let mut consumer = RawClient::connect(&cluster.gateway(0)).await;
+    let mut fetch = ShareFetchRequest {
+        group_id: Some("workers".into()),
+        member_id: Some("member".into()),
+        ..Default::default()
+    };
+    assert_eq!(consumer.call(1, &fetch).await.error_code, NONE);
+    // Older connections are closed first.
+    let mut newest = RawClient::connect(&cluster.gateway(0)).await;
+    newest.call(METADATA, &MetadataRequest::default()).await;
+    cluster.restart(Member::Gateway(1)).await;
+    newest.expect_close().await;
+    producer.call(METADATA, &MetadataRequest::default()).await;
+    fetch.share_session_epoch = 1;
+    assert_eq!(consumer.call(1, &fetch).await.error_code, NONE);
 }
 
 /// Without the reply, a producer without idempotence would store its batch again.

@@ -1,5 +1,6 @@
 //! How a cluster is set up: its settings, addresses, racks and schema registry.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strom_types::TopicPartition;
@@ -25,6 +26,11 @@ fn add_topic(facts: &mut Facts, name: &str, copies: i32, min_isr: usize) {
         allows_unclean_elections: false,
     };
     inventory(facts).topics.insert(name.to_owned(), settings);
+}
+
+/// Of the brokers from 0 on.
+fn racks(names: &[&str]) -> BTreeMap<i32, String> {
+    (0..).zip(names.iter().map(ToString::to_string)).collect()
 }
 
 #[test]
@@ -122,7 +128,7 @@ fn versions_differ_during_an_upgrade_and_are_raised_after_it() {
 fn racks_matter_only_to_gateways_that_read_from_their_own() {
     let mut facts = healthy();
     facts.nodes.observed_ms = 60_000;
-    facts.racks = [(0, "a".to_owned()), (1, "b".to_owned())].into();
+    facts.racks = racks(&["a", "b", "a"]);
     status(&mut facts, 3).listeners = vec!["PLAINTEXT".to_owned()];
     assert_eq!(causes(&facts), [""; 0]);
     status(&mut facts, 3).reads_from_own_rack = true;
@@ -133,6 +139,34 @@ fn racks_matter_only_to_gateways_that_read_from_their_own() {
     (beside_broker.rack, beside_broker.has_direct_address) = ("b".to_owned(), true);
     assert_eq!(causes(&facts), ["Warning: Racks have brokers, but no gateway"]);
     assert_eq!(diagnose(&facts)[0].names, ["rack b"]);
+}
+
+#[test]
+fn all_brokers_need_a_rack_if_the_cluster_uses_racks() {
+    let mut facts = healthy();
+    facts.racks = racks(&["a", "b"]);
+    assert_eq!(
+        causes(&facts),
+        ["Warning: The cluster uses racks, but brokers have none"]
+    );
+    assert_eq!(diagnose(&facts)[0].names, ["broker 2"]);
+    facts.racks.clear();
+    assert_eq!(causes(&facts), [""; 0]);
+    status(&mut facts, 3).reads_from_own_rack = true;
+    assert_eq!(diagnose(&facts)[0].names.len(), 3);
+}
+
+#[test]
+fn replicas_may_share_a_rack_only_if_no_other_is_left() {
+    let mut facts = healthy();
+    facts.racks = racks(&["a", "a", "b"]);
+    add_topic(&mut facts, "spread", 3, 2);
+    assert_eq!(causes(&facts), [""; 0]);
+    add_topic(&mut facts, "crowded", 2, 1);
+    let findings = diagnose(&facts);
+    assert_eq!(findings.len(), 1);
+    assert_eq!(findings[0].evidence[0], "This concerns crowded-0.");
+    assert!(!findings[0].makes_unhealthy && !findings[0].fails_doctor);
 }
 
 #[test]

@@ -52,6 +52,9 @@ pub(super) fn start(call: Call, body: Decoder) -> Start {
     Start::InOrder(Box::pin(async move {
         let mut request = decode::<ProduceRequest>(&call, body)?;
         let acks = request.acks;
+        if acks == 0 {
+            call.connection.activity.record_produce_without_acks();
+        }
         let converted = match call.version >= message_sets::RECORD_BATCHES_SINCE_VERSION {
             true => ConvertedSets::default(),
             false => Box::pin(message_sets::convert(&call, &mut request)).await,

@@ -1,5 +1,5 @@
 //! The table of all served APIs. Each row has the handler and the required permissions, and does not compile without
-//! them.
+//! them. `docs/reference/permissions.md` is generated from it.
 
 use std::sync::LazyLock;
 

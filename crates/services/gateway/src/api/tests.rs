@@ -12,6 +12,7 @@ mod configs;
 mod consumer_groups;
 mod controller;
 mod data;
+mod docs;
 mod every_version;
 mod fetch;
 mod group_service;

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use strom_metadata::Image;
+use strom_proto::v1::node_problem::Kind;
 use strom_security::oauth_bearer::{Token, TokenError, TokenVerifier};
-use tracing::warn;
 
 use super::token_keys::{TokenKeys, URL as KEYS_URL};
 use super::token_principals::TokenPrincipals;
 use super::{SaslError, jaas_users};
-use crate::listener_settings::{ListenerSettings, ListenerWarning};
+use crate::listener_settings::ListenerSettings;
+use crate::unsafe_settings::UnsafeSetting;
 
 /// The options of this login module configure the connection to the issuer.
 const MODULE: &str = "OAuthBearerLoginModule";
@@ -29,7 +31,8 @@ pub(super) struct Bearer {
     verifier: TokenVerifier,
     keys: TokenKeys,
     pub(super) principals: TokenPrincipals,
-    pub(super) warnings: Vec<ListenerWarning>,
+    /// Those that do not depend on the metadata.
+    unsafe_settings: Vec<UnsafeSetting>,
 }
 
 impl Bearer {
@@ -37,16 +40,8 @@ impl Bearer {
     pub(super) fn from_settings(settings: &ListenerSettings<'_>) -> Result<Self, SaslError> {
         let claim = |key, default: &str| settings.text(key).unwrap_or_else(|| default.to_owned());
         let required_claims = required_claims(settings)?;
-        if required_claims.is_empty() && has_public_issuer(settings) {
-            warn!(
-                listener = settings.listener(),
-                "anyone can get a token from this identity provider and log in; set {REQUIRED_CLAIMS}"
-            );
-        }
-        let warnings = unverified_claims(settings);
-        for warning in &warnings {
-            warn!("{}", warning.text);
-        }
+        let mut unsafe_settings = unverified_claims(settings);
+        unsafe_settings.extend(public_issuer(settings).filter(|_| required_claims.is_empty()));
         Ok(Bearer {
             verifier: TokenVerifier {
                 issuer: settings.text(ISSUER),
@@ -59,8 +54,13 @@ impl Bearer {
             },
             keys: TokenKeys::from_settings(settings, jaas_users::options(settings, MODULE))?,
             principals: TokenPrincipals::from_settings(settings),
-            warnings,
+            unsafe_settings,
         })
+    }
+
+    pub(super) fn unsafe_settings(&self, image: &Image) -> impl Iterator<Item = UnsafeSetting> {
+        let unreserved = self.principals.unreserved_users(image);
+        self.unsafe_settings.iter().cloned().chain(unreserved)
     }
 
     pub(super) fn keys(&self) -> &TokenKeys {
@@ -79,27 +79,28 @@ impl Bearer {
 }
 
 /// Kafka 4.4 does not start with these settings. Strom does, because its earlier releases did.
-fn unverified_claims(settings: &ListenerSettings<'_>) -> Vec<ListenerWarning> {
-    let warning = |accepted: &str, expected: &str, unverified: &str| ListenerWarning {
+fn unverified_claims(settings: &ListenerSettings<'_>) -> Vec<UnsafeSetting> {
+    let accepts = |accepted: &str, expected: &str, unverified: &str| UnsafeSetting {
+        kind: Kind::UnverifiedClaim,
         key: settings.name(KEYS_URL),
-        text: format!(
-            "the listener {} accepts {accepted}, and Kafka 4.4 would not start; set {expected}, or {unverified}=true to \
-             accept any value",
+        problem: format!(
+            "the listener {} accepts {accepted}, and Kafka 4.4 would not start",
             settings.listener()
         ),
+        remedy: format!("set {expected}, or {unverified}=true to accept any value"),
     };
-    let mut warnings = Vec::new();
+    let mut unverified = Vec::new();
     if settings.list(AUDIENCE).is_empty() && !settings.bool(UNVERIFIED_AUDIENCE) {
-        warnings.push(warning(
+        unverified.push(accepts(
             "only tokens without an audience",
             AUDIENCE,
             UNVERIFIED_AUDIENCE,
         ));
     }
     if settings.text(ISSUER).is_none() && !settings.bool(UNVERIFIED_ISSUER) {
-        warnings.push(warning("tokens of any issuer", ISSUER, UNVERIFIED_ISSUER));
+        unverified.push(accepts("tokens of any issuer", ISSUER, UNVERIFIED_ISSUER));
     }
-    warnings
+    unverified
 }
 
 fn required_claims(settings: &ListenerSettings<'_>) -> Result<BTreeMap<String, Vec<String>>, SaslError> {
@@ -115,9 +116,18 @@ fn required_claims(settings: &ListenerSettings<'_>) -> Result<BTreeMap<String, V
     Ok(claims)
 }
 
-fn has_public_issuer(settings: &ListenerSettings<'_>) -> bool {
-    [ISSUER, KEYS_URL]
+fn public_issuer(settings: &ListenerSettings<'_>) -> Option<UnsafeSetting> {
+    let is_public = |address: String| PUBLIC_ISSUERS.iter().any(|issuer| address.contains(issuer));
+    let key = [ISSUER, KEYS_URL]
         .into_iter()
-        .filter_map(|key| settings.text(key))
-        .any(|address| PUBLIC_ISSUERS.iter().any(|issuer| address.contains(issuer)))
+        .find(|key| settings.text(key).is_some_and(is_public))?;
+    Some(UnsafeSetting {
+        kind: Kind::PublicIssuer,
+        key: settings.name(key),
+        problem: format!(
+            "anyone can get a token from the identity provider of the listener {} and log in",
+            settings.listener()
+        ),
+        remedy: format!("set {REQUIRED_CLAIMS}"),
+    })
 }

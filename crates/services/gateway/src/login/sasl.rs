@@ -18,7 +18,8 @@ use thiserror::Error;
 use super::bearer::Bearer;
 use super::exchange::Exchange;
 use super::jaas_users::{self, Users};
-use crate::listener_settings::{ListenerSettings, ListenerWarning};
+use crate::listener_settings::ListenerSettings;
+use crate::unsafe_settings::UnsafeSetting;
 
 const PLAIN: &str = "PLAIN";
 const OAUTHBEARER: &str = "OAUTHBEARER";
@@ -142,10 +143,15 @@ impl Sasl {
         })
     }
 
-    pub(crate) fn warnings(&self) -> &[ListenerWarning] {
-        self.bearer
-            .as_ref()
-            .map_or(&[], |bearer| bearer.warnings.as_slice())
+    pub(crate) fn unsafe_settings(&self, image: &Image) -> Vec<UnsafeSetting> {
+        let bearer = self.bearer.iter();
+        bearer.flat_map(|bearer| bearer.unsafe_settings(image)).collect()
+    }
+
+    /// The users with a password in the configuration, once for each mechanism.
+    pub(crate) fn jaas_users(&self) -> impl Iterator<Item = &String> {
+        let scram_users = self.scram_users.keys().map(|(_, name)| name);
+        self.plain_users.names().chain(scram_users)
     }
 
     /// The names of the mechanisms that clients can use.

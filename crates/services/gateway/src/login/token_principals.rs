@@ -3,13 +3,17 @@
 
 use std::collections::BTreeSet;
 
+use itertools::Itertools;
 use strom_metadata::Image;
+use strom_proto::v1::node_problem::Kind;
 use strom_security::Principal;
 use strom_security::authorizer::parse_super_users;
 use strom_security::scram::ScramMechanism;
 
 use super::jaas_users;
+use super::token_keys::URL as KEYS_URL;
 use crate::listener_settings::ListenerSettings;
+use crate::unsafe_settings::{UnsafeSetting, examples};
 
 pub(super) const RESERVED_USERS: &str = "strom.oauthbearer.reserved.users";
 
@@ -18,17 +22,35 @@ pub(super) struct TokenPrincipals {
     reserved: BTreeSet<Principal>,
     /// The SCRAM users in the cluster's metadata that are reserved too. `None` stands for all of them.
     reserved_scram_users: Option<BTreeSet<Principal>>,
+    /// `None` if the operator has chosen the reserved users, or if all users have the same rights.
+    unreserved_check: Option<UnreservedCheck>,
+}
+
+/// What is needed to report the users with a password that a token can log in as.
+struct UnreservedCheck {
+    listener: String,
+    key: String,
+    jaas_users: BTreeSet<Principal>,
 }
 
 impl TokenPrincipals {
     /// `settings` = the settings of the mechanism.
     pub(super) fn from_settings(settings: &ListenerSettings<'_>) -> Self {
+        let users = configured_users(settings);
+        let is_chosen = settings
+            .setting_of_process(&settings.name(RESERVED_USERS))
+            .is_some();
+        let unreserved_check = (has_authorizer(settings) && !is_chosen).then(|| UnreservedCheck {
+            listener: settings.listener().to_owned(),
+            key: settings.name(KEYS_URL),
+            jaas_users: &users - &BTreeSet::from([Principal::anonymous()]),
+        });
         let (reserved, reserved_scram_users) = match settings.text(RESERVED_USERS).as_deref() {
             Some("none") => (BTreeSet::new(), Some(BTreeSet::new())),
-            Some("password_users") => (configured_users(settings), None),
+            Some("password_users") => (users, None),
             _ => {
                 let super_users = super_users(settings);
-                (&configured_users(settings) & &super_users, Some(super_users))
+                (&users & &super_users, Some(super_users))
             }
         };
         TokenPrincipals {
@@ -37,6 +59,7 @@ impl TokenPrincipals {
                 .unwrap_or_default(),
             reserved,
             reserved_scram_users,
+            unreserved_check,
         }
     }
 
@@ -50,6 +73,26 @@ impl TokenPrincipals {
             || scram_users.is_none_or(|users| users.contains(&principal))
                 && ScramMechanism::VALUES.iter().any(has_password);
         (!is_reserved).then_some(principal)
+    }
+
+    pub(super) fn unreserved_users(&self, image: &Image) -> Option<UnsafeSetting> {
+        let check = self.unreserved_check.as_ref()?;
+        let of_cluster = image.scram_users().map(|(name, _)| name.as_str());
+        let users = check.jaas_users.iter().map(Principal::name).chain(of_cluster);
+        let unreserved = users.filter(|user| {
+            let name = user.strip_prefix(&self.prefix);
+            name.is_some_and(|name| self.of(name, image).is_some())
+        });
+        Some(UnsafeSetting {
+            kind: Kind::UnreservedUsers,
+            key: check.key.clone(),
+            problem: format!(
+                "on the listener {}, a token can get the rights of a user with a password, such as {}",
+                check.listener,
+                examples(unreserved.unique())?
+            ),
+            remedy: format!("set {RESERVED_USERS}=password_users"),
+        })
     }
 }
 
@@ -75,9 +118,14 @@ fn configured_users(own: &ListenerSettings<'_>) -> BTreeSet<Principal> {
     users
 }
 
+fn has_authorizer(settings: &ListenerSettings<'_>) -> bool {
+    settings.text_of_process("authorizer.class.name").is_some()
+}
+
 /// Without an authorizer, there are no super users. The authorizer reports invalid names.
 fn super_users(settings: &ListenerSettings<'_>) -> BTreeSet<Principal> {
-    let authorizer = settings.text_of_process("authorizer.class.name");
-    let names = authorizer.and(settings.text_of_process("super.users"));
+    let names = settings
+        .text_of_process("super.users")
+        .filter(|_| has_authorizer(settings));
     parse_super_users(&names.unwrap_or_default()).unwrap_or_default()
 }

@@ -92,6 +92,7 @@ pub(crate) struct ConnectionActivity {
     retried_since: AtomicU64,
     /// The correlation id of ApiVersions, while nothing but the login has followed. Otherwise 0.
     greeting: AtomicU32,
+    produces_without_acks: AtomicBool,
 }
 
 #[derive(Default)]
@@ -160,6 +161,15 @@ impl ConnectionActivity {
     /// The correlation id of ApiVersions, if the client has set up the connection, but has not used it.
     pub(crate) fn unused_greeting(&self) -> Option<u32> {
         Some(self.greeting.load(Relaxed)).filter(|id| *id > 0)
+    }
+
+    pub(crate) fn record_produce_without_acks(&self) {
+        self.produces_without_acks.store(true, Relaxed);
+    }
+
+    /// Whether the client has ever sent a Produce request with acks=0.
+    pub(crate) fn produces_without_acks(&self) -> bool {
+        self.produces_without_acks.load(Relaxed)
     }
 
     pub(crate) fn count_reply(&self, bytes: usize) {

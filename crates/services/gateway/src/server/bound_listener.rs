@@ -32,9 +32,9 @@ impl BoundListener {
     }
 
     /// Each one once, although listeners can share it.
-    pub(crate) fn securities(listeners: &[BoundListener]) -> Vec<&ListenerSecurity> {
+    pub(crate) fn securities(listeners: &[BoundListener]) -> Vec<Arc<ListenerSecurity>> {
         let distinct = listeners.iter().unique_by(|listener| &listener.address.name);
-        distinct.map(|listener| &*listener.security).collect()
+        distinct.map(|listener| listener.security.clone()).collect()
     }
 
     /// The future opens the same port again. Run it after this listener has been dropped.

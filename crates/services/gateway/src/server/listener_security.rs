@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::join;
 use strom_certificates::former_subject;
+use strom_metadata::Image;
 use strom_security::Principal;
 use strom_security::authorizer::{Client, FormerName};
 use strom_security::principal_rules::{InvalidRule, PrincipalRules};
@@ -20,10 +21,11 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::handshake_permits::HandshakePermits;
-use crate::listener_settings::{ListenerSettings, ListenerWarning};
+use crate::listener_settings::ListenerSettings;
 use crate::login::{Login, Sasl, SaslError};
 use crate::net::{ClientStream, CloseReason};
 use crate::tls::{ListenerTls, TlsError, TlsPeer};
+use crate::unsafe_settings::UnsafeSetting;
 
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
@@ -42,12 +44,9 @@ pub fn check_listener(
     settings: &Settings,
     name: &str,
     protocol: SecurityProtocol,
-) -> Result<Vec<ListenerWarning>, ListenerSecurityError> {
+) -> Result<Vec<UnsafeSetting>, ListenerSecurityError> {
     let security = ListenerSecurity::from_settings(settings, name, protocol)?;
-    Ok(security
-        .sasl
-        .map(|sasl| sasl.warnings().to_vec())
-        .unwrap_or_default())
+    Ok(security.unsafe_settings(&Image::empty()))
 }
 
 pub(crate) struct ListenerSecurity {
@@ -110,6 +109,19 @@ impl ListenerSecurity {
 
     pub(crate) fn protocol(&self) -> SecurityProtocol {
         self.protocol
+    }
+
+    pub(crate) fn unsafe_settings(&self, image: &Image) -> Vec<UnsafeSetting> {
+        match (&self.sasl, &self.tls) {
+            // With SASL, certificates do not name clients.
+            (Some(sasl), _) => sasl.unsafe_settings(image),
+            (None, Some(tls)) => Vec::from_iter(tls.signing_clients()),
+            (None, None) => Vec::new(),
+        }
+    }
+
+    pub(crate) fn jaas_users(&self) -> impl Iterator<Item = &String> {
+        self.sasl.iter().flat_map(|sasl| sasl.jaas_users())
     }
 
     /// Fetches the keys for checking logins.

@@ -1,7 +1,8 @@
 //! Lets clients return to their own rack after it has been without a gateway.
 //!
-//! A gateway does not know the racks of its clients. So it closes all connections that it has accepted during such an
-//! outage, and their clients connect again through the load balancer.
+//! A gateway does not know the racks of its clients. So it closes the connections that it has accepted during such an
+//! outage, and their clients connect again through the load balancer. A connection stays open if closing it could lose or
+//! repeat records.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use tracing::info;
 use uuid::Uuid;
 
 use crate::gateway_state::GatewayState;
+use crate::net::ConnectionInfo;
 use crate::rack_coverage::bootstrap_gateways;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -43,17 +45,25 @@ pub(super) async fn close_connections_after_outages(gateway: Arc<GatewayState>, 
                 connections = accepted.len(),
                 "a rack has a gateway again; closing the connections accepted meanwhile"
             );
-            closing.extend(accepted.iter().map(|connection| connection.stop.clone()));
+            closing.extend(accepted.iter().map(Arc::downgrade));
         }
         drop(image);
         for connection in closing.drain(..closing.len().min(CLOSES_PER_CHECK)) {
-            connection.trigger("a rack has a gateway again");
+            if let Some(connection) = connection.upgrade().filter(|open| is_safe_to_close(open)) {
+                connection.stop.trigger("a rack has a gateway again");
+            }
         }
         tokio::select! {
             () = stop.cancelled() => {}
             () = sleep(CHECK_INTERVAL) => {}
         }
     }
+}
+
+/// A producer with acks=0 does not repeat the requests that were not read. The records of a share session would be
+/// delivered again.
+fn is_safe_to_close(connection: &ConnectionInfo) -> bool {
+    !connection.activity.produces_without_acks() && connection.share_sessions.is_empty()
 }
 
 /// The racks with a broker, even a fenced one, except the gateway's own.

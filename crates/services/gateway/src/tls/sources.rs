@@ -46,7 +46,7 @@ pub(super) struct Sources {
 #[derive(PartialEq, Eq)]
 pub(super) struct StoreBytes {
     keystore: Vec<u8>,
-    truststore: Vec<u8>,
+    pub(super) truststore: Vec<u8>,
 }
 
 impl Sources {

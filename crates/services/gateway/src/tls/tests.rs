@@ -54,6 +54,16 @@ impl Authority {
         }
     }
 
+    /// A client that logs in with this authority's own certificate.
+    fn as_client(&self) -> TestCertificate {
+        TestCertificate {
+            chain: vec![self.certificate.clone()],
+            key: PrivatePkcs8KeyDer::from(self.issuer.key().serialize_der()).into(),
+            certificate_pem: self.pem.clone(),
+            key_pem: String::new(),
+        }
+    }
+
     /// Issues a certificate that this one has signed.
     fn subordinate(&self) -> Self {
         let mut params = named("subordinate.test");
@@ -281,13 +291,7 @@ async fn certificates_from_common_openssl_commands_are_accepted() {
         key_pem: String::new(),
     };
     let authority = Authority::new();
-    let itself = Authority::new();
-    let itself = TestCertificate {
-        key: PrivatePkcs8KeyDer::from(itself.issuer.key().serialize_der()).into(),
-        chain: vec![itself.certificate],
-        certificate_pem: itself.pem,
-        key_pem: String::new(),
-    };
+    let itself = Authority::new().as_client();
     let own = authority.issue(HOST);
     let trusted = format!(
         "{}{}{}",
@@ -308,6 +312,8 @@ async fn certificates_from_common_openssl_commands_are_accepted() {
             assert_eq!(tls_peer.unwrap().subject.as_deref(), Some(subject), "{version:?}");
         }
     }
+    let problem = tls.signing_clients().unwrap().problem;
+    assert!(problem.ends_with(r#""CN=authority.test", "CN=v1""#), "{problem}");
     // The listener can use one, too.
     let own = listener(&[("ssl.keystore.location", &format!("{STORES}/version1.pem"))]);
     assert!(own.is_ok());
@@ -341,6 +347,41 @@ async fn a_trusted_client_cannot_issue_certificates() {
     let (refused, _) = meet(&tls, &authority.certificate, Some(&client(&admin, &admin_key))).await;
     let refused = refused.unwrap_err().to_string();
     assert!(refused.contains("CA:TRUE"), "{refused}");
+    assert_eq!(tls.signing_clients(), None);
+}
+
+#[tokio::test]
+async fn a_client_that_can_sign_is_reported_until_the_truststore_changes() {
+    let authority = Authority::new();
+    let dir = tempfile::tempdir().unwrap();
+    let [keystore, truststore] = ["own.pem", "trusted.pem"].map(|name| dir.path().join(name));
+    let renew = || {
+        let own = authority.issue(HOST);
+        write(&keystore, format!("{}{}", own.key_pem, own.certificate_pem)).unwrap();
+    };
+    renew();
+    write(&truststore, &authority.pem).unwrap();
+    let tls = listener(&[
+        ("ssl.client.auth", "required"),
+        ("ssl.keystore.location", keystore.to_str().unwrap()),
+        ("ssl.truststore.location", truststore.to_str().unwrap()),
+    ]);
+    let tls = tls.unwrap();
+    for (client, is_accepted, is_reported) in [
+        (authority.issue("alice.test"), true, false),
+        (Authority::new().as_client(), false, false),
+        (authority.subordinate().as_client(), true, true),
+    ] {
+        let (tls_peer, _) = meet(&tls, &authority.certificate, Some(&client)).await;
+        assert_eq!(tls_peer.is_ok(), is_accepted);
+        assert_eq!(tls.signing_clients().is_some(), is_reported);
+    }
+    renew();
+    assert_eq!(tls.reload(), Ok(true));
+    assert!(tls.signing_clients().is_some());
+    write(&truststore, Authority::new().pem).unwrap();
+    assert_eq!(tls.reload(), Ok(true));
+    assert_eq!(tls.signing_clients(), None);
 }
 
 #[tokio::test]

@@ -1,12 +1,18 @@
 //! `strom user`: manages users who log in with a password (SCRAM).
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use strom_config::decode_text;
+use strom_operations::health::health_report;
+use strom_operations::partition_names::named;
 use strom_operations::passwords::{generate_password, read_password};
+use strom_proto::v1::NodeDescription;
+use strom_proto::v1::node_description::State;
 use strom_security::scram::{ITERATIONS, ScramMechanism};
+use strom_types::ErrorCode;
 
 use crate::args::ConnectionArgs;
 use crate::changes::outcome::Outcomes;
@@ -248,7 +254,12 @@ async fn is_replaced(
 }
 
 async fn remove(args: &RemoveArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
-    let mut has = client.describe_users(std::slice::from_ref(&args.name)).await?;
+    let described = client.describe_users(std::slice::from_ref(&args.name)).await;
+    if described.as_ref().err().and_then(KafkaError::code) == Some(ErrorCode::ResourceNotFound) {
+        note_jaas_password(&args.name, client, output).await;
+    }
+    let mut has = described?;
+    let passwords = has.len();
     has.retain(|credential| {
         let wanted = |mechanism: &ScramMechanism| mechanism.code() == credential.mechanism;
         args.mechanism.is_empty() || args.mechanism.iter().any(wanted)
@@ -276,7 +287,41 @@ async fn remove(args: &RemoveArgs, client: &Client, output: &mut Output) -> Resu
         let result = client.remove_credential(&args.name, credential.mechanism).await;
         outcomes.add(&format!("{} {name}", args.name), "removed", result);
     }
-    outcomes.finish(output)
+    outcomes.finish(output)?;
+    if has.len() == passwords {
+        note_jaas_password(&args.name, client, output).await;
+    }
+    Ok(())
+}
+
+async fn note_jaas_password(user: &str, client: &Client, output: &mut Output) {
+    let report = health_report(client).await.ok().flatten();
+    let nodes = report.and_then(|report| report.nodes).unwrap_or_default();
+    if let Some(note) = jaas_password_note(user, &nodes.nodes) {
+        output.note(&note);
+    }
+}
+
+/// A password in a gateway's configuration works again once the cluster has none. `None` = no gateway has one.
+fn jaas_password_note(user: &str, nodes: &[NodeDescription]) -> Option<String> {
+    let started = nodes.iter().filter(|node| node.state() != State::Stopped);
+    let statuses = started.filter_map(|node| node.status.as_ref());
+    let gateways = Vec::from_iter(statuses.filter(|status| status.broker_id.is_none()));
+    let with_password = gateways.iter().filter(|status| {
+        let mut names = status.jaas_users.iter().flat_map(|users| &users.names);
+        names.any(|name| name == user)
+    });
+    let machines = BTreeSet::from_iter(with_password.map(|status| status.machine.clone()));
+    if !machines.is_empty() {
+        return Some(format!(
+            "{user} can still log in with a password in the JAAS configuration of the gateways on {}; remove it there, \
+             and restart them",
+            named(&Vec::from_iter(machines))
+        ));
+    }
+    let is_unknown = gateways.is_empty() || gateways.iter().any(|status| status.jaas_users.is_none());
+    is_unknown
+        .then(|| format!("if a server's JAAS configuration has a password for {user}, remove it there too"))
 }
 
 fn password_from(file: &Path, output: &mut Output) -> Result<String, Error> {
@@ -298,7 +343,37 @@ fn password_from(file: &Path, output: &mut Output) -> Result<String, Error> {
 
 #[cfg(test)]
 mod tests {
+    use strom_proto::v1::{JaasUsers, NodeStatus};
+
     use super::*;
+
+    #[test]
+    fn a_password_that_stays_in_a_gateways_configuration_is_pointed_out() {
+        let gateway = |machine: &str, user: Option<&str>| NodeDescription {
+            status: Some(NodeStatus {
+                machine: machine.to_owned(),
+                jaas_users: user.map(|user| JaasUsers {
+                    names: vec![user.to_owned()],
+                }),
+                ..NodeStatus::default()
+            }),
+            ..NodeDescription::default()
+        };
+        let nodes = [
+            gateway("a", Some("admin")),
+            gateway("b", Some("alice")),
+            gateway("old", None),
+        ];
+        assert!(
+            jaas_password_note("alice", &nodes)
+                .unwrap()
+                .contains("the gateways on b;")
+        );
+        assert_eq!(jaas_password_note("bob", &nodes[..2]), None);
+        for unknown in [&nodes[..], &[]] {
+            assert!(jaas_password_note("bob", unknown).unwrap().starts_with("if "));
+        }
+    }
 
     #[test]
     fn mechanisms_and_iterations_have_kafkas_limits() {

@@ -14,6 +14,7 @@ from chaos.everything.ledger import NEVER, Period, Topic
 from chaos.everything.nodes import BROKERS, DEADLINE_S
 from chaos.everything.run import Check, Run
 from chaos.everything.settings_checker import CLUSTER_SETTINGS
+from chaos.everything.workloads.balancer import SPARE
 from chaos.everything.workloads.mirror import Mirror
 from chaos.everything.workloads.schemas import VALIDATED
 from chaos.everything.workloads.share_group import DEAD_LETTERS
@@ -46,6 +47,7 @@ def findings_of_setup(run: Run) -> list[Standing]:
         standing.append(Standing("voter-count"))
     racks = frozenset(f"rack-{n}" for _, n in BROKERS) - {f"rack-{n}" for _, n in nodes.all_gateways}
     standing.append(Standing("rack-without-gateway", None, r"rack-\d+", racks))
+    standing.append(Standing("uneven-racks", None, r"broker \d+", frozenset({f"broker {SPARE[1]}"})))
     weak = {topic.name for topic in run.existing_topics() if topic.is_mirrored or not has_usual_replication(topic)}
     weak |= {DEAD_LETTERS} if "mirror-dead-letters" in run.features else set()
     standing.append(Standing("unsafe-topic", None, checker.LISTED_TOPICS, frozenset(weak)))

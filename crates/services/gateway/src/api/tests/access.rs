@@ -98,7 +98,7 @@ fn without_cluster(api: ApiKey) -> Principal {
     Principal::user(&format!("without cluster {}", api.name()))
 }
 
-fn needed(api: &api::Api) -> Vec<(Operation, ResourceType)> {
+pub(super) fn needed(api: &api::Api) -> Vec<(Operation, ResourceType)> {
     match api.access {
         Access::Anyone => Vec::new(),
         Access::Cluster(operation) => vec![(operation, ResourceType::Cluster)],

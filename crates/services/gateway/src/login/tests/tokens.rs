@@ -56,20 +56,23 @@ const WITH_ADMIN: [(&str, &str); 3] = [
     ("super.users", "User:admin;User:bob;User:ANONYMOUS"),
 ];
 
+fn scram_user(name: &str) -> Record {
+    Record::ScramCredential(v1::ScramCredentialRecord {
+        user: name.into(),
+        mechanism: ScramMechanism::Sha256.code().into(),
+        salt: vec![7_u8; 20].into(),
+        stored_key: vec![1_u8; 32].into(),
+        server_key: vec![2_u8; 32].into(),
+        iterations: 4096,
+    })
+}
+
 /// The principals that tokens get for the names of different kinds of users.
 async fn principals(settings: &[(&str, &str)]) -> Vec<String> {
     let settings: Vec<(&str, &str)> = WITH_ADMIN.into_iter().chain(settings.iter().copied()).collect();
     let mut principals = Vec::new();
     for user in ["admin", "ANONYMOUS", "alice", "bob", "cat"] {
-        let bob = Record::ScramCredential(v1::ScramCredentialRecord {
-            user: "bob".into(),
-            mechanism: ScramMechanism::Sha256.code().into(),
-            salt: vec![7_u8; 20].into(),
-            stored_key: vec![1_u8; 32].into(),
-            server_key: vec![2_u8; 32].into(),
-            iterations: 4096,
-        });
-        match log_in(&settings, vec![bob], &format!(r#""sub":"{user}""#)).await {
+        match log_in(&settings, vec![scram_user("bob")], &format!(r#""sub":"{user}""#)).await {
             Ok(principal) => principals.push(principal),
             Err(reason) => assert!(reason.starts_with("strom.oauthbearer.reserved.users"), "{reason}"),
         }
@@ -132,11 +135,66 @@ async fn the_audience_is_unverified_only_on_request() {
         settings.push(("sasl.enabled.mechanisms", "OAUTHBEARER"));
         settings.push(("sasl.oauthbearer.jwks.endpoint.url", url.as_str()));
         let server = Server::new(&settings, Vec::new());
-        assert_eq!(server.sasl.warnings().len(), warnings, "{settings:?}");
+        assert_eq!(
+            server.sasl.unsafe_settings(&server.image).len(),
+            warnings,
+            "{settings:?}"
+        );
         server.sasl.prepare().await.unwrap();
         let login = server.login();
         server.choose(&login, "OAUTHBEARER").unwrap();
         let answer = server.step(&login, &bearer_message(&key, &claims));
         assert_eq!(answer.is_ok(), is_accepted, "{settings:?}");
     }
+}
+
+/// The problems of a listener that accepts this issuer's tokens, in a cluster with the users `bob` and `billing`.
+fn problems(issuer: &str, settings: &[(&str, &str)]) -> Vec<String> {
+    let bearer = [
+        ("sasl.enabled.mechanisms", "SCRAM-SHA-256,OAUTHBEARER"),
+        ("sasl.oauthbearer.jwks.endpoint.url", "file:///keys.json"),
+        ("sasl.oauthbearer.expected.audience", "kafka"),
+        ("sasl.oauthbearer.expected.issuer", issuer),
+    ];
+    let users = vec![scram_user("bob"), scram_user("billing")];
+    let server = Server::new(&[&bearer[..], settings].concat(), users);
+    let settings = server.sasl.unsafe_settings(&server.image);
+    settings.into_iter().map(|setting| setting.problem).collect()
+}
+
+#[test]
+fn unreserved_users_are_reported_unless_the_operator_has_chosen_them() {
+    let reported = problems("ours", &WITH_ADMIN);
+    assert_eq!(reported.len(), 1, "{reported:?}");
+    assert!(
+        reported[0].ends_with(r#"such as "alice", "billing""#),
+        "{reported:?}"
+    );
+    for choice in [
+        ("strom.oauthbearer.reserved.users", "password_users"),
+        (
+            "listener.name.clients.strom.oauthbearer.reserved.users",
+            "password_super_users",
+        ),
+        ("strom.oauthbearer.principal.prefix", "sso/"),
+    ] {
+        assert_eq!(problems("ours", &[&WITH_ADMIN[..], &[choice]].concat()), [""; 0]);
+    }
+    assert_eq!(
+        problems("ours", &WITH_ADMIN[..1]),
+        [""; 0],
+        "without an authorizer"
+    );
+}
+
+#[test]
+fn a_public_issuer_is_reported_without_required_claims() {
+    let google = "https://accounts.google.com";
+    assert!(
+        problems(google, &[])
+            .concat()
+            .starts_with("anyone can get a token")
+    );
+    let domain = ("strom.oauthbearer.required.claims", "hd=example.com");
+    assert_eq!(problems(google, &[domain]), [""; 0]);
 }
