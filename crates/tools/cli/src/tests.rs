@@ -9,6 +9,7 @@ mod cluster;
 mod completion;
 mod doctor;
 mod doctor_nodes;
+mod downgrade;
 mod fake_broker;
 mod golden;
 mod group;

@@ -23,6 +23,7 @@ pub(crate) mod profile;
 pub(crate) mod protect_claims;
 pub(crate) mod quorum;
 pub(crate) mod quota;
+pub(crate) mod remove_finalizers;
 pub(crate) mod schema;
 pub(crate) mod support_bundle;
 pub(crate) mod top;

@@ -116,6 +116,19 @@ async fn a_failed_request_fails_the_whole_command() {
 }
 
 #[tokio::test]
+async fn a_deletion_of_records_that_times_out_must_be_repeated() {
+    let broker = FakeBroker::start(|call| match call.key {
+        ApiKey::DeleteRecords => Answer::Silence,
+        _ => call.basics(&[("orders", 1)]),
+    })
+    .await;
+    let line = "topic delete-records orders --before-offset 5 --yes --timeout 2s";
+    let ran = strom(&broker.address, line, "").await;
+    assert_eq!(ran.code, ExitCode::Timeout, "{}", ran.err);
+    assert!(ran.err.contains("repeat the command"), "{}", ran.err);
+}
+
+#[tokio::test]
 async fn retriable_errors_are_retried() {
     let mut refusals = 2;
     let broker = FakeBroker::start(move |call| match call.key {

@@ -162,6 +162,7 @@ async fn leaders_are_elected_on_request() {
     let line = "topic elect-leader orders --unclean";
     let refused = strom(&broker.address, line, "").await;
     assert!(refused.code == ExitCode::Usage && broker.count(ApiKey::ElectLeaders) == 0);
+    assert!(refused.err.contains("without its volume"), "{}", refused.err);
     let ran = strom(&broker.address, &format!("{line} --yes"), "").await;
     assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
     assert!(ran.err.contains("orders-0: Broker 2 leads"), "{}", ran.err);

@@ -203,6 +203,7 @@ async fn a_promotion_waits_for_the_producers_and_for_all_partitions() {
 async fn a_revert_waits_until_the_partitions_follow_the_source() {
     for (end, code, message) in [
         (COPYING, ExitCode::Ok, "reverted 1 topic"),
+        (COPYING, ExitCode::Ok, "are not copied back"),
         (DIVERGED, ExitCode::Failed, "2 partitions cannot be reverted"),
     ] {
         let descriptions = AtomicUsize::new(0);

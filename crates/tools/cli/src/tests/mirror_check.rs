@@ -120,6 +120,7 @@ async fn the_source_is_not_needed_after_a_complete_migration() {
         ran.out.lines().last(),
         Some("ready: the source cluster can be switched off")
     );
+    assert!(ran.out.contains("group configs are not compared"), "{}", ran.out);
 }
 
 #[tokio::test]

@@ -42,5 +42,6 @@ async fn a_leader_that_hangs_does_not_prevent_a_failover() {
     let ran = strom(&broker.address, "mirror failover old --all --yes", "").await;
     assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
     assert!(ran.err.contains("Kafka Connect may store"), "{}", ran.err);
+    assert!(ran.err.contains("mirror append-late old --all"), "{}", ran.err);
     assert_eq!(broker.count(ApiKey::AlterMirror), 1);
 }

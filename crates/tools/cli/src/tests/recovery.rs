@@ -111,7 +111,13 @@ async fn only_a_confirmed_plan_is_carried_out() {
         confirmed,
     };
     assert_eq!(requests, [request(None), request(Some(plan()))]);
-    for step in ["cluster health", "quorum add", "--unclean", "safe-mode off"] {
+    for step in [
+        "cluster health",
+        "second cluster",
+        "quorum add",
+        "--unclean",
+        "safe-mode off",
+    ] {
         assert!(result.out.contains(step), "{step}: {}", result.out);
     }
 }

@@ -57,6 +57,7 @@ async fn restore(leader_id: i32, error_code: i16) -> CommandResult {
 async fn a_topic_is_restored_once_its_records_can_be_read() {
     let ran = restore(1, 0).await;
     assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
+    assert!(ran.err.contains("retention is unlimited"), "{}", ran.err);
     for (leader, hint) in [(1, "min.insync.replicas"), (-1, "may have new records")] {
         let ran = restore(leader, OFFSET_NOT_AVAILABLE).await;
         assert!(ran.code != ExitCode::Ok && ran.out.is_empty(), "{}", ran.out);

@@ -60,6 +60,14 @@ fn answer(call: &Call) -> Answer {
             ..Default::default()
         }),
         ApiKey::DescribeTrash => call.reply(&listing()),
+        ApiKey::ListGroups => call.reply(&ListGroupsResponse {
+            groups: vec![list_groups_response::ListedGroup {
+                group_id: "jobs".into(),
+                group_type: "share".into(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }),
         ApiKey::PurgeTrash => call.reply(&PurgeTrashResponse::default()),
         ApiKey::DeleteTopics => call.reply(&DeleteTopicsResponse::default()),
         _ => call.basics(&[("orders", 1)]),
@@ -107,6 +115,8 @@ async fn both_restore_commands_take_the_first_entry_and_name_the_others() {
             ran.err
         );
         assert!(ran.err.contains("another one: bb"), "{}", ran.err);
+        let names_share_groups = ran.err.contains("have read this topic: jobs");
+        assert_eq!(names_share_groups, !line.contains("--to"), "{}", ran.err);
     }
     for line in [
         "topic restore orders --time 2026-12-22T14:03:00Z",
@@ -171,6 +181,7 @@ async fn a_deletion_says_how_long_the_records_stay() {
         (86_400_000, false, "for up to 1 d"),
         (86_400_000, true, "too full"),
         (0, false, "strom.trash.retention.ms=0"),
+        (0, false, "also purges its earlier entries"),
         (-1, false, "feature level 10"),
     ] {
         let broker = FakeBroker::start(move |call| match call.key {
@@ -215,34 +226,6 @@ async fn a_repeated_restore_continues_with_its_entry_and_names_a_missing_coordin
     )
     .await;
     assert!(ran.out.contains("coordinator is not available"), "{}", ran.err);
-}
-
-#[tokio::test]
-async fn a_downgrade_warns_if_it_ends_the_trash() {
-    for level in [9, 10] {
-        let broker = FakeBroker::start(move |call| match call.key {
-            ApiKey::ApiVersions => {
-                let mut versions = api_versions();
-                versions.finalized_features[0].max_version_level = level;
-                call.reply(&versions)
-            }
-            ApiKey::UpdateFeatures => call.reply(&UpdateFeaturesResponse::default()),
-            _ => answer(call),
-        })
-        .await;
-        let ran = strom(
-            &broker.address,
-            "features downgrade --feature strom.version=8 --dry-run",
-            "",
-        )
-        .await;
-        assert_eq!(
-            ran.err.contains("strom trash purge --all"),
-            level == 10,
-            "{}",
-            ran.err
-        );
-    }
 }
 
 #[tokio::test]

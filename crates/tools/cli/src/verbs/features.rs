@@ -1,5 +1,6 @@
 //! `strom features`: shows and changes the finalized feature levels of a cluster.
 
+mod downgrade;
 mod setting_changes;
 
 use std::str::FromStr;
@@ -24,13 +25,6 @@ pub(super) const STROM_VERSION: &str = "strom.version";
 
 /// From this level on, the nodes' files vote on the cluster settings.
 const CLUSTER_SETTINGS_LEVEL: i16 = 10;
-
-const TRASH_LEVEL: i16 = 10;
-const TRASH_WARNING: &str = "\
-Below level 10, the trash cannot be listed, restored or purged:
-  Deleted topics lose their configs, their committed offsets and their tiered records.
-  Other records stay until their deadlines. To erase them, first run: strom trash purge --all
-  Stopped brokers will not apply earlier purges. Start them first.";
 
 /// Kafka's codes for the type of a change.
 const UPGRADE: i8 = 1;
@@ -226,6 +220,15 @@ fn newest(features: &Features) -> Result<Level, Error> {
         })
 }
 
+/// Names the values in force that a change from the old to the new level can affect.
+async fn settings_warning(levels: Option<(i16, i16)>, client: &Client) -> Option<String> {
+    levels.filter(|(old, new)| *old < CLUSTER_SETTINGS_LEVEL && *new >= CLUSTER_SETTINGS_LEVEL)?;
+    let lines = setting_changes(client).await.join("\n  ");
+    (!lines.is_empty()).then(|| {
+        format!("From level {CLUSTER_SETTINGS_LEVEL} on, the safest value in the nodes' files applies to all nodes:\n  {lines}")
+    })
+}
+
 /// New levels of features.
 struct LevelChange {
     levels: Vec<Level>,
@@ -234,19 +237,24 @@ struct LevelChange {
 
 impl LevelChange {
     async fn run(&self, client: &Client, dry_run: bool, yes: bool, output: &mut Output) -> Result<(), Error> {
-        let warning = match self.ends_trash(client).await? {
-            true => Some(TRASH_WARNING.to_owned()),
-            false => self.settings_warning(client).await?,
+        let levels = self.strom_levels(client).await?;
+        let lowered = levels.filter(|(old, new)| new < old && self.upgrade_type != UPGRADE);
+        let warnings = match lowered {
+            Some((old, new)) => Box::pin(downgrade::warnings(old, new, client)).await,
+            None => Vec::from_iter(settings_warning(levels, client).await),
         };
         if output.is_attended() && !dry_run && !yes {
             self.send(client, true).await?;
             let mut plan = vec![self.plan(&describe(client).await?)];
-            plan.extend(warning);
+            plan.extend(warnings);
             output.confirm_at_terminal(&plan.join("\n"), yes)?;
-        } else if let Some(warning) = warning {
-            output.note(&warning);
+        } else if !warnings.is_empty() {
+            output.note(&warnings.join("\n"));
         }
         self.send(client, dry_run).await?;
+        if lowered.is_some() && !dry_run {
+            Box::pin(downgrade::wait_for_controllers(client, output)).await;
+        }
         let mut outcomes = Outcomes::default();
         for level in &self.levels {
             let done = if dry_run { "could be set to" } else { "set to" };
@@ -255,31 +263,14 @@ impl LevelChange {
         outcomes.finish(output)
     }
 
-    async fn ends_trash(&self, client: &Client) -> Result<bool, KafkaError> {
-        let mut levels = self.levels.iter();
-        if self.upgrade_type == UPGRADE
-            || !levels.any(|new| new.name == STROM_VERSION && new.level < TRASH_LEVEL)
-        {
-            return Ok(false);
-        }
-        let mut features = describe(client).await?.features.into_iter();
-        Ok(features.any(|old| old.name == STROM_VERSION && old.finalized >= Some(TRASH_LEVEL)))
-    }
-
-    /// Names the values in force that this change can affect.
-    async fn settings_warning(&self, client: &Client) -> Result<Option<String>, KafkaError> {
-        let mut levels = self.levels.iter();
-        if !levels.any(|new| new.name == STROM_VERSION && new.level >= CLUSTER_SETTINGS_LEVEL) {
+    /// The old and the new level of [`STROM_VERSION`], if this change concerns it.
+    async fn strom_levels(&self, client: &Client) -> Result<Option<(i16, i16)>, KafkaError> {
+        let Some(new) = self.levels.iter().find(|new| new.name == STROM_VERSION) else {
             return Ok(None);
-        }
+        };
         let mut features = describe(client).await?.features.into_iter();
-        if !features.any(|old| old.name == STROM_VERSION && old.finalized < Some(CLUSTER_SETTINGS_LEVEL)) {
-            return Ok(None);
-        }
-        let lines = setting_changes(client).await.join("\n  ");
-        Ok((!lines.is_empty()).then(|| {
-            format!("From level {CLUSTER_SETTINGS_LEVEL} on, the safest value in the nodes' files applies to all nodes:\n  {lines}")
-        }))
+        let old = features.find(|old| old.name == STROM_VERSION);
+        Ok(old.map(|old| (old.finalized.unwrap_or(old.supported_min), new.level)))
     }
 
     fn plan(&self, features: &Features) -> String {

@@ -44,7 +44,7 @@ Examples:
 ///
 /// With --admin it also has the metrics, slow requests and clients of the nodes, and with --log their logs.
 /// The archive has no contents of messages and no passwords, keys or tokens. --redact-names also replaces the names
-/// of topics, groups, users, clients and hosts, so that you can publish it.
+/// of topics, groups, users, clients and hosts. Check its contents before you share it.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct SupportBundleArgs {

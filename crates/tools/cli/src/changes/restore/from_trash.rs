@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
+use strom_operations::partition_names::named;
 use strom_types::quantity;
 use tokio::time::sleep;
 
 use super::{CHECK_INTERVAL, RestoreTarget, RestoredTopic};
 use crate::datetime::rfc3339;
 use crate::exit::Error;
+use crate::kafka::admin::groups::{SHARE, list_groups};
 use crate::kafka::admin::trash::{TrashItem, TrashItemGroup, TrashListing, describe_trash};
 use crate::kafka::{Client, Deadline};
 use crate::output::{Block, Output, View};
@@ -18,6 +20,9 @@ const OTHER_ENTRIES_MAX: usize = 5;
 /// How long to wait for a coordinator that is not known to have groups of the topic.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(15);
 const NO_COORDINATOR: &str = "A group coordinator is not available. Its groups get their offsets back if it returns while the trash has the topic.";
+const LIST_GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
+const SHARE_GROUPS: &str = "share groups do not get their offsets back, and begin at share.auto.offset.reset. Run \
+                            `strom group reset` for those that have read this topic";
 const LIST_HINT: &str = "`strom trash list` shows what can be restored";
 const STALLED: &str = "the brokers keep trying, and their logs name the cause; each partition needs the broker that has its \
                        records, so start all brokers; its disk needs room for a segment; \
@@ -97,6 +102,9 @@ pub(crate) async fn restore_entry(
         output.note(
             "the cluster has not reported whether records were left out; `strom cluster doctor` shows them",
         );
+    }
+    if entry.reason == "deleted" && target.name() == target.topic {
+        Box::pin(note_share_groups(client, output)).await;
     }
     let (groups, lacks_groups) = groups(target, entry, listing, client).await;
     let names = |is_wanted: fn(&TrashItemGroup) -> bool| -> Vec<String> {
@@ -192,6 +200,18 @@ fn note_unlisted_partitions(entry: &TrashItem, partitions: i32, output: &mut Out
         output.note(&format!(
             "the trash has records of {listed} of {partitions} partitions. The others get no older records back"
         ));
+    }
+}
+
+/// Share groups lose their offsets with the topic, so nothing shows which of them have read it.
+async fn note_share_groups(client: &Client, output: &mut Output) {
+    let Ok(mut groups) = list_groups(&client.with_own_connections(LIST_GROUPS_TIMEOUT)).await else {
+        return output.note(SHARE_GROUPS);
+    };
+    groups.retain(|group| group.group_type() == SHARE);
+    if !groups.is_empty() {
+        let names = Vec::from_iter(groups.into_iter().map(|group| group.group));
+        output.note(&format!("{SHARE_GROUPS}: {}", named(&names)));
     }
 }
 

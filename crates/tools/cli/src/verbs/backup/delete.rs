@@ -16,6 +16,10 @@ use crate::kafka::Client;
 use crate::kafka::admin::backup::describe_backup;
 use crate::output::{Block, Output, View, human_bytes};
 
+const SEGMENTS_STAY: &str = "the segments of the topics stay in the object store, with their records, until the backup's cluster \
+                             deletes or compacts these topics. If that cluster is gone for good, use --abandon instead, which \
+                             does not work after this deletion";
+
 /// Delete a backup, after checking that no cluster needs it
 ///
 /// The bootstrap server belongs either to the backup's own cluster, whose backups must be disabled, or to a cluster that
@@ -99,6 +103,9 @@ pub(super) async fn run(
         (_, newest) = count(backup, &own.pins()).await?;
     }
     witness.permits(now.since(newest)).map_err(refused)?;
+    if scope == RemovalScope::RestorePoints {
+        output.note(SEGMENTS_STAY);
+    }
     if !args.dry_run {
         let plan = format!(
             "to delete {what} of cluster {} ({})",

@@ -28,6 +28,7 @@ use crate::output::{Block, Output, View};
 
 const UNSEEN_CONSUMERS: &str =
     "note: consumers that do not join a group, such as those that use assign(), are not detected";
+const UNCOMPARED_SETTINGS: &str = "note: passwords, quotas and group configs are not compared; `strom mirror plan` lists missing users and quotas";
 
 /// Compare both clusters, and show whether the source cluster can be switched off
 ///
@@ -110,7 +111,7 @@ impl View for Report {
             lines.push(format!("note: check by hand where the consumers of these groups run, because they do not join: {groups}"));
         }
         if self.is_ready {
-            lines.push(UNSEEN_CONSUMERS.to_owned());
+            lines.extend([UNSEEN_CONSUMERS, UNCOMPARED_SETTINGS].map(str::to_owned));
         }
         lines.push(self.verdict.clone());
         std::iter::once(table)

@@ -70,7 +70,13 @@ pub(super) async fn run(args: &FailoverArgs, client: &Client, output: &mut Outpu
         "to fail over: {count}, which then no longer follow the source cluster. Groups that wait for them begin here."
     );
     output.confirm(&change, args.switch.yes)?;
-    switch.run(output).await
+    switch.run(output).await?;
+    output.note(&format!(
+        "the source cluster may have the only copy of its last records. When it is back, count them before you delete \
+         its topics or the mirror: strom mirror append-late {} --all --dry-run",
+        args.switch.mirror
+    ));
+    Ok(())
 }
 
 /// Records of any topic may use schemas that are not copied yet. An error here must not prevent a failover.

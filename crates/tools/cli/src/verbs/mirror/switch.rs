@@ -24,6 +24,8 @@ use crate::verbs::features::{self, STROM_VERSION};
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Limit of partitions whose reasons are shown.
 const REASONS_MAX: usize = 10;
+const NOT_COPIED_BACK: &str = "topics that you have created and configs that you have set in this cluster are not copied \
+                               back; make these changes in the source cluster, too";
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct SwitchArgs {
@@ -312,6 +314,9 @@ impl<'a> Switch<'a> {
         let partitions = quantity(open.len(), "partition");
         if open.is_empty() {
             output.note(&format!("{done} {}", quantity(self.topics.len(), "topic")));
+            if self.action == MirrorAction::Revert {
+                output.note(NOT_COPIED_BACK);
+            }
             return Ok(());
         }
         if open.iter().all(|one| one.has_failed) {

@@ -15,6 +15,9 @@ use crate::kafka::{Client, KafkaError, TopicPartition};
 use crate::output::{Block, Output, View, or_dash};
 use crate::text_file;
 
+const REPEAT_HINT: &str = "repeat the command with the same offsets, even if the records seem to be gone: a replica that has \
+                           missed the deletion could become the leader, and serve them again";
+
 /// Delete the oldest records of topics, for all consumers
 #[derive(Args, Clone, Debug)]
 #[command(group = clap::ArgGroup::new("where").required(true)
@@ -103,7 +106,7 @@ pub(super) async fn run(args: &DeleteRecordsArgs, client: &Client, output: &mut 
     } else {
         output.confirm(&plan, args.yes)?;
     }
-    let deleted = client.delete_records(&before).await?;
+    let deleted = client.delete_records(&before).await.map_err(explain)?;
     let (mut partitions, mut failures) = (Vec::new(), Vec::new());
     for (key, result) in deleted {
         partitions.push(Partition {
@@ -117,6 +120,17 @@ pub(super) async fn run(args: &DeleteRecordsArgs, client: &Client, output: &mut 
     let total = partitions.len();
     output.show(&Partitions(partitions))?;
     report_failures(total, failures, output)
+}
+
+/// The client repeats a request that has timed out until its deadline.
+fn explain(error: KafkaError) -> Error {
+    match error.is_timeout() {
+        true => Error::Stalled {
+            message: error.to_string(),
+            hint: REPEAT_HINT.to_owned(),
+        },
+        false => error.into(),
+    }
 }
 
 fn read_offsets(path: &Path) -> Result<Offsets, Error> {

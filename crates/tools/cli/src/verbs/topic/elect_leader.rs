@@ -40,7 +40,9 @@ pub(super) async fn run(args: &ElectLeaderArgs, client: &Client, output: &mut Ou
     match args.unclean {
         true => output.confirm(
             &format!(
-                "to elect leaders that may lack acknowledged records, for leaderless partitions of: {whose}"
+                "to elect leaders that may lack acknowledged records, for leaderless partitions of: {whose}\n\
+                 If a broker is down or has started without its volume, first start it with its volume. Its log can then \
+                 be elected."
             ),
             args.yes,
         )?,

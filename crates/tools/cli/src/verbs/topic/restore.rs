@@ -3,6 +3,7 @@
 mod registry;
 
 use clap::Args;
+use strom_kafka_codec::messages::create_topics_response::CreatableTopicResult;
 use strom_types::ErrorCode;
 
 use crate::args::{KeyValue, TimeSpan};
@@ -120,6 +121,9 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
     if losses.is_none() && (args.allow_missing || args.allow_outdated) {
         output.note("the topic may be incomplete; the logs of the brokers name the records that it lacks");
     }
+    if !args.dry_run {
+        note_unlimited_retention(&created, output);
+    }
     output.show(&RestoredTopic {
         name: name.to_owned(),
         source,
@@ -127,6 +131,29 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
         result,
         losses: losses.unwrap_or_default(),
     })
+}
+
+/// A restore removes the limits, so an unknown value counts as none.
+fn note_unlimited_retention(topic: &CreatableTopicResult, output: &mut Output) {
+    let value = |key: &str| {
+        let config = topic
+            .configs
+            .iter()
+            .flatten()
+            .find(|config| config.name.as_str() == key);
+        config.and_then(|config| config.value.as_deref())
+    };
+    let is_unlimited = |key: &str| value(key).is_none_or(|limit| limit == "-1");
+    if value("cleanup.policy") != Some("compact")
+        && is_unlimited("retention.ms")
+        && is_unlimited("retention.bytes")
+    {
+        output.note(&format!(
+            "retention is unlimited, so that the records do not expire again. Set a limit: \
+             strom topic alter {} --config retention.ms=TIME",
+            topic.name
+        ));
+    }
 }
 
 /// The topic's entries in the trash, if the backup lacks the topic.

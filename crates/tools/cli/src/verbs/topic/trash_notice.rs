@@ -47,7 +47,8 @@ fn line(retention: TrashRetention, topics: &str) -> String {
             format!("\nThe trash may not keep the records of {topics}, because the disks are too full.")
         }
         TrashRetention::Disabled => format!(
-            "\nThe trash does not keep the records of {topics} (strom.trash.retention.ms=0, or an internal topic)."
+            "\nThe trash does not keep the records of {topics} (strom.trash.retention.ms=0, or an internal topic). \
+             Deleting such a topic also purges its earlier entries."
         ),
         TrashRetention::BelowLevel => format!(
             "\nThe trash does not keep the records of {topics}. It needs feature level 10 (`strom features upgrade`)."

@@ -208,7 +208,8 @@ impl<'a> RecoveryPlan<'a> {
     fn next_steps(&self) -> Vec<String> {
         let mut steps = vec![
             "Check the cluster: strom cluster health",
-            "Start lost nodes with empty disks. Running controllers regain their votes by themselves. Unless \
+            "Start lost nodes with empty disks. Controllers that return with their old disks must reach a recovered one, \
+             or they can form a second cluster. Running controllers regain their votes by themselves. Unless \
              controller.quorum.auto.join.enable is set, add later ones: strom quorum add ID",
         ];
         if self
