@@ -247,7 +247,10 @@ groups:
 
       # Object store: tiered storage and backups
       - alert: StromRestorePointOld
-        expr: max(strom_controller_restore_point_age_seconds{job="strom"}) > 120
+        # Older controllers do not expose the interval.
+        expr: >-
+          max(strom_controller_restore_point_age_seconds{job="strom"})
+            > 120 + (max(strom_controller_restore_point_interval_seconds{job="strom"}) or vector(0))
         for: 5m
         labels: { severity: critical }
         annotations:

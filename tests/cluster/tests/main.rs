@@ -8,6 +8,7 @@ mod backups;
 mod behaviour;
 mod certificates;
 mod command_line;
+mod docs;
 mod mirrors;
 mod mtls;
 mod recovery;

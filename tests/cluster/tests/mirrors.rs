@@ -27,10 +27,10 @@ use tempfile::TempDir;
 
 const TOPIC: &str = "orders";
 const GROUP: &str = "readers";
-const MIRROR: &str = "old";
+pub(crate) const MIRROR: &str = "old";
 /// The actions of AlterMirror.
-const CREATE: i8 = 1;
-const PROMOTE: i8 = 3;
+pub(crate) const CREATE: i8 = 1;
+pub(crate) const PROMOTE: i8 = 3;
 const FAIL_OVER: i8 = 4;
 const REVERT: i8 = 6;
 /// The states of DescribeMirrors.
@@ -39,7 +39,7 @@ const PROMOTED: i8 = 3;
 const FAILED: i8 = 4;
 const DIVERGED: i8 = 6;
 
-async fn source() -> Cluster {
+pub(crate) async fn source() -> Cluster {
     let cluster = Cluster::builder().start().await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     create_topic(&mut raw, TOPIC, 2, &[("retention.ms", "77000000")]).await;
@@ -76,7 +76,7 @@ async fn target_with(source: &Cluster, folder: &TempDir, settings: &[(&str, &str
 }
 
 /// Creates the mirror for the topic and all groups, or changes the topic. Returns the error code.
-async fn alter(cluster: &Cluster, action: i8) -> i16 {
+pub(crate) async fn alter(cluster: &Cluster, action: i8) -> i16 {
     alter_with(cluster, action, false).await
 }
 
@@ -103,7 +103,7 @@ async fn partitions(cluster: &Cluster) -> Option<Vec<MirrorPartition>> {
 }
 
 /// Waits until the copy ends where the source does, and consumers can read all of it.
-async fn wait_copied(source: &Cluster, target: &Cluster) {
+pub(crate) async fn wait_copied(source: &Cluster, target: &Cluster) {
     let mut raw = RawClient::connect(&source.bootstrap()).await;
     let mut ends = Vec::new();
     for partition in 0..2 {

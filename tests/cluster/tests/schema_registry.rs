@@ -27,14 +27,14 @@ fn schema(field: &str) -> String {
 
 /// Opens a connection for each request.
 #[derive(Clone)]
-struct RegistryClient {
+pub(crate) struct RegistryClient {
     address: String,
     /// Each ends with CRLF.
     headers: String,
 }
 
 impl RegistryClient {
-    fn of(cluster: &Cluster, gateway: u16) -> Self {
+    pub(crate) fn of(cluster: &Cluster, gateway: u16) -> Self {
         RegistryClient {
             address: cluster.schema_registry(gateway),
             headers: String::new(),
@@ -79,7 +79,7 @@ impl RegistryClient {
     }
 
     /// Returns the id.
-    async fn register(&self, subject: &str, field: &str) -> i64 {
+    pub(crate) async fn register(&self, subject: &str, field: &str) -> i64 {
         let (status, body) = self.try_register(subject, field).await;
         assert_eq!(status, 200, "{body}");
         body["id"].as_i64().unwrap()

@@ -64,7 +64,7 @@ impl Collector for MirrorCollector {
         let promoted = topics.iter().filter(|(_, lag)| !lag.is_copying);
         out.gauges(
             "strom_mirror_late_records",
-            "Records that were written to the source cluster after the promotion, and are not here",
+            "Records that were written to the source cluster after the promotion, if there is no reverse copy",
             promoted.map(|(labels, lag)| (labels.clone(), lag.late)),
         )?;
         let series = |count: fn(&RecordCounts) -> u64| {
@@ -98,7 +98,8 @@ impl Collector for MirrorCollector {
         let states = partition_states(&(self.images)(), self.broker);
         out.gauges(
             "strom_mirror_partitions",
-            "Mirrored partitions that this broker leads, by state",
+            "Mirrored partitions that this broker leads, by state: copying, promoting, failing_over, promoted, \
+             reverting, diverged or failed",
             states,
         )
     }

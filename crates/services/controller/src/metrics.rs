@@ -169,6 +169,11 @@ impl Collector for Cluster {
                 age.as_secs_f64(),
             )?;
             out.gauge(
+                "strom_controller_restore_point_interval_seconds",
+                "Configured time between two restore points",
+                backup.interval.as_secs_f64(),
+            )?;
+            out.gauge(
                 "strom_controller_postponed_partitions",
                 "Partitions with a leader whose last records the last restore point lacks",
                 u64::from(backup.postponed.map_or(0, |postponed| postponed.count)),

@@ -182,7 +182,8 @@ async fn a_disabled_backup_is_deleted_without_the_tiered_records() {
     cluster.stop_all().await;
     cluster.restart_all().await;
     until("the backup is deleted", || async {
-        (strom(&cluster, &line).await.0 == ExitCode::Ok).then_some(())
+        let (code, text) = strom(&cluster, &line).await;
+        (code == ExitCode::Ok).then(|| assert!(text.contains("segments of the topics stay"), "{text}"))
     })
     .await;
     assert!(files(&store, "points").is_empty() && files(&store, "increments").is_empty());

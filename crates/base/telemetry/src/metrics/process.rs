@@ -78,14 +78,15 @@ impl Collector for ProcessCollector {
             }
         }
         let cpu = ConstCounter::new(cpu_seconds());
-        let help = "CPU time of the process, user and system";
-        let into = encoder.encode_descriptor("process_cpu_seconds", help, None, cpu.metric_type())?;
+        let (name, help) = ("process_cpu_seconds", "CPU time of the process, user and system");
+        let into = encoder.encode_descriptor(name, help, None, cpu.metric_type())?;
         cpu.encode(into)?;
         let info = Info::new(vec![
             ("version".to_owned(), self.build.version.to_owned()),
             ("roles".to_owned(), self.build.roles.clone()),
         ]);
-        let into = encoder.encode_descriptor("strom_build", "What runs here", None, info.metric_type())?;
+        let (name, help) = ("strom_build", "Version and roles of the process");
+        let into = encoder.encode_descriptor(name, help, None, info.metric_type())?;
         info.encode(into)
     }
 }

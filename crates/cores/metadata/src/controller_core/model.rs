@@ -53,6 +53,8 @@ pub struct RestorePointStatus {
     pub age: Option<Duration>,
     /// How long this controller has been trying to take restore points. `None` = backups are disabled.
     pub enabled_for: Option<Duration>,
+    /// `strom.backup.interval.ms`.
+    pub interval: Duration,
     /// Why the last attempts have failed.
     pub obstacle: Option<String>,
     /// The partitions that are outdated in the last restore point, although they had a leader.

@@ -212,6 +212,7 @@ impl RestorePoints {
         RestorePointStatus {
             age: self.stored.exact_until().map(|until| wall.since(until)),
             enabled_for: self.enabled_at.map(|at| wall.since(at)),
+            interval: self.interval,
             obstacle: self.failed.obstacle(),
             postponed: self.stored.postponed().cloned(),
         }
