@@ -45,7 +45,7 @@ zones:
 schemaRegistry:
   enabled: false
   # Whether the load balancer of gateway.service.type=LoadBalancer has this port. The Service …-schema-registry always has it then.
-  # auto: only if the load balancer has it already, or if the chart is rendered without access to the cluster, as by Argo CD.
+  # auto: only if the load balancer has it already, with Argo CD, or if you install a release again that began with 0.4 or earlier.
   onLoadBalancer: auto
 
 # Object store for tiered storage and backups (docs/operating/object-store.md).
@@ -231,6 +231,9 @@ console:
   allowChanges: auto
   # Host names under which browsers reach the console, in addition to the Service's name.
   hostNames: []
+  tls:
+    # Secret of the type kubernetes.io/tls. With it, the console serves HTTPS instead of HTTP, and reloads a renewed certificate.
+    existingSecret: ""
   # JSON fields to mask, as TOPIC:FIELD. * stands for all topics.
   masks: []
   # Additional client properties, such as schema.registry.url for a registry other than the gateways' own.
@@ -319,6 +322,9 @@ sasl:
   users: []
   # Secret with the passwords of admin and all users, with the user names as keys. Empty: the first install generates passwords.
   existingSecret: ""
+  # Removes users and ACLs that the values no longer contain. Needs the right to create a Role. With false, they can stay.
+  # auto: true, except in releases that Helm has upgraded from 0.4 or earlier, until you have set it once.
+  recordAccess: auto
 
 authorization:
   # Enforce ACLs. admin and superUsers have full access.

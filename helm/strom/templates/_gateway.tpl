@@ -11,15 +11,16 @@
 {{- end -}}
 
 {{/* The host name of the registry's own Service if clients must use it. Empty if the Service for Kafka's clients has the registry's
-port. A load balancer that has the port keeps it, and may have it if the chart cannot see the cluster. */}}
+port. A load balancer that has the port keeps it, and may have had it if the chart cannot see the cluster, or if a release of 0.4 is
+installed again. */}}
 {{- define "strom.schema.registry.host" -}}
 {{- if and (include "strom.schema.registry" .) (ne .Values.gateway.service.type "ClusterIP") -}}
 {{- $full := include "strom.fullname" . -}}
 {{- $host := printf "%s-schema-registry.%s" $full (include "strom.domain" .) -}}
 {{- $isShared := .Values.schemaRegistry.onLoadBalancer -}}
 {{- if not (kindIs "bool" $isShared) -}}
-{{- $isShared = include "strom.without.lookup" . -}}
 {{- $live := dig "spec" dict (lookup "v1" "Service" .Release.Namespace $full) -}}
+{{- $isShared = or (include "strom.without.lookup" .) (and (not $live) (include "strom.has.old.defaults" .)) -}}
 {{- range $live.ports }}{{ if eq .name "schema-registry" }}{{ $isShared = true }}{{ end }}{{ end -}}
 {{- if and $isShared (eq (toString $live.type) "ClusterIP") -}}
 {{- fail (printf "gateway.service.type=LoadBalancer would expose the schema registry, whose clients use the same Service. Set schemaRegistry.onLoadBalancer=true to allow that, or false if they will use %s" $host) -}}

@@ -1,7 +1,7 @@
 {{/* The pod spec of a job that runs the CLI. Arguments: (dict "root" $ "name" "drain" "script" "strom …"). "passwords" true mounts the
 passwords of all users. "offline" true is for scripts that do not connect to the cluster. "beforeSync" true adds the variables of the last
-sync, and lets the pod start without the Secrets that the sync may create. "account" is a service account for an offline script that calls
-Kubernetes, and gives it the folder /run/strom. */}}
+sync, and lets the pod start without the Secrets that the sync may create. "account" is a service account for a script that calls Kubernetes,
+and gives it the folder /run/job. "certificates" are sources of a projected volume for /etc/strom-certificates. */}}
 {{- define "strom.cli.spec" -}}
 restartPolicy: Never
 # The next upgrade or rollback deletes this job. It must then stop quickly.
@@ -9,7 +9,7 @@ terminationGracePeriodSeconds: 5
 {{- with .account }}
 serviceAccountName: {{ . }}
 {{- end }}
-automountServiceAccountToken: {{ not (empty .account) }}
+automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   {{- include "strom.pod.security" .root | nindent 2 }}
@@ -61,22 +61,77 @@ containers:
       - |
         {{- if not .offline }}{{ with include "strom.login.script" .root }}{{ . | nindent 8 }}{{ end }}{{ end }}
         {{- .script | nindent 8 }}
-{{- if .account }}
-    volumeMounts:
-      - { name: run, mountPath: /run/strom }
-volumes:
-  - { name: run, emptyDir: { medium: Memory, sizeLimit: 16Mi } }
-{{- else if not .offline }}
-    {{- $login := merge (dict "keys" (list "tls.crt")) . }}
-    {{- with include "strom.login.mounts" $login | trim }}
+    {{- with include "strom.cli.mounts" . | trim }}
     volumeMounts:
       {{- . | nindent 6 }}
     {{- end }}
-{{- with include "strom.login.volumes" $login | trim }}
+{{- with include "strom.cli.volumes" . | trim }}
 volumes:
   {{- . | nindent 2 }}
 {{- end }}
+{{- end -}}
+
+{{- define "strom.cli.mounts" -}}
+{{- if not .offline }}{{ include "strom.login.mounts" . }}{{ end }}
+{{- if .account }}
+- { name: job, mountPath: /run/job }
+- { name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
 {{- end }}
+{{- if .certificates }}
+- { name: certificates, mountPath: /etc/strom-certificates, readOnly: true }
+{{- end }}
+{{- end -}}
+
+{{- define "strom.cli.volumes" -}}
+{{- if not .offline }}{{ include "strom.login.volumes" (merge (dict "keys" (list "tls.crt")) .) }}{{ end }}
+{{- if .account }}
+- name: job
+  emptyDir: { medium: Memory, sizeLimit: 16Mi }
+- name: service-account
+  projected:
+    defaultMode: 0440
+    sources:
+      - serviceAccountToken: { path: token, expirationSeconds: 3600 }
+      - configMap: { name: kube-root-ca.crt, items: [{ key: ca.crt, path: ca.crt }] }
+      - downwardAPI: { items: [{ path: namespace, fieldRef: { fieldPath: metadata.namespace } }] }
+{{- end }}
+{{- with .certificates }}
+- name: certificates
+  projected: { defaultMode: 0440, sources: {{ toJson . }} }
+{{- end }}
+{{- end -}}
+
+{{/* The service account of a job, with rights for some objects. Arguments: (dict "root" $ "name" "strom-claims" "resource" "secrets"
+"names" (list "a") "verbs" (list "get")). */}}
+{{- define "strom.job.account" -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ .name }}
+  labels:
+    {{- include "strom.labels" .root | nindent 4 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ .name }}
+  labels:
+    {{- include "strom.labels" .root | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: [{{ .resource }}]
+    resourceNames: {{ toJson .names }}
+    verbs: {{ toJson .verbs }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ .name }}
+  labels:
+    {{- include "strom.labels" .root | nindent 4 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .name }} }
+subjects:
+  - { kind: ServiceAccount, name: {{ .name }}, namespace: {{ .root.Release.Namespace | quote }} }
 {{- end -}}
 
 {{/* The labels and annotations of a job's pod. Arguments: (dict "root" $ "name" "drain"). Jobs do not inherit those of the gateways, which

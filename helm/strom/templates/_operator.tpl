@@ -23,3 +23,13 @@
 {{- end -}}
 {{- toJson $pods -}}
 {{- end -}}
+
+{{/* The labels and annotations of the objects that the job in operator-finalizers.yaml needs. */}}
+{{- define "strom.finalizers.metadata" -}}
+labels:
+  {{- include "strom.labels" . | nindent 2 }}
+annotations:
+  helm.sh/hook: post-delete
+  helm.sh/hook-weight: "-1"
+  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end -}}

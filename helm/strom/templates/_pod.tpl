@@ -179,7 +179,7 @@ resources:
 {{- end }}
 {{- if eq .tier "console" }}
 readinessProbe:
-  httpGet: { path: /, port: http }
+  httpGet: { path: /, port: http{{ if dig "existingSecret" "" (.values.tls | default dict) }}, scheme: HTTPS{{ end }} }
   periodSeconds: 3
   timeoutSeconds: 3
 {{- else if ne .tier "operator" }}

@@ -107,7 +107,7 @@ sasl.mechanism=OAUTHBEARER
 {{- end -}}
 
 {{- define "strom.console.bootstrap" -}}
-{{ include "strom.fullname" . }}.{{ include "strom.domain" . }}:9092
+{{ include "strom.schema.registry.host" . | default (printf "%s.%s" (include "strom.fullname" .) (include "strom.domain" .)) }}:9092
 {{- end -}}
 
 {{/* The identity provider of the console. */}}
@@ -117,12 +117,24 @@ sasl.mechanism=OAUTHBEARER
 {{- include "strom.properties" (list . (include "strom.config.merge" (list $own $oidc.config) | fromJson)) -}}
 {{- end -}}
 
+{{/* A command that escapes the first line of its input for a quoted JAAS option in a properties file. */}}
+{{- define "strom.password.escape" -}}
+sed 's/[\\"]/\\&/g; s/\\/\\\\/g; q'
+{{- end -}}
+
 {{/* Parts of pods that run `strom` as admin: script, environment, mounts and volumes. /run/strom is in memory. */}}
 {{- define "strom.login.script" -}}
 {{- if ne (include "strom.protocol" .) "PLAINTEXT" -}}
 umask 077
+{{- if hasPrefix "SASL" (include "strom.protocol" .) }}
+password=$(printf %s "$ADMIN_PASSWORD" | {{ include "strom.password.escape" . }})
+{{- /* Gateways have this variable, into which Kubernetes inserts the password without escapes. It needs only those of JAAS. */}}
+if [ -n "$STROM_SASL_JAAS_CONFIG" ]; then
+  STROM_SASL_JAAS_CONFIG="${STROM_SASL_JAAS_CONFIG%%=*}=\"$(printf %s "$ADMIN_PASSWORD" | sed 's/[\\"]/\\&/g; q')\";"
+fi
+{{- end }}
 cat > "$STROM_COMMAND_CONFIG" <<END
-{{ include "strom.client.properties" (dict "root" . "user" "admin" "password" "$ADMIN_PASSWORD" "ca" "/etc/strom-clients/ca.crt") }}
+{{ include "strom.client.properties" (dict "root" . "user" "admin" "password" "$password" "ca" "/etc/strom-clients/ca.crt") }}
 END
 {{ include "strom.trust.script" . }}
 {{- end -}}

@@ -1,9 +1,9 @@
 {{/* Rendering without access to the cluster, as by Argo CD. Such a rendering cannot distinguish an installation from an upgrade. */}}
 
 {{/* "true" if lookup does not work, or empty. With access, even an empty list has fields. Helm needs the right to list Secrets anyway.
-Previews such as `helm upgrade --dry-run` have no access either, but they are not applied. */}}
+The list can be large, so the cluster's own Secret is tried first. */}}
 {{- define "strom.without.lookup" -}}
-{{- if not .Release.IsUpgrade -}}
+{{- if not (lookup "v1" "Secret" .Release.Namespace (printf "%s-cluster" (include "strom.fullname" .))) -}}
 {{- if not (lookup "v1" "Secret" .Release.Namespace "") }}true{{ end -}}
 {{- end -}}
 {{- end -}}
@@ -31,6 +31,20 @@ unchanged {{ $tier }}.nodeIdBase "$LAST_{{ upper $tier }}_NODE_ID_BASE" {{ int (
 {{- end }}
 unchanged "The source of the certificates of internalTls" "$LAST_INTERNAL_TLS" {{ include "strom.internal.source" . | default "none" }} \
   "Old and new pods could not communicate. Restore the old value, or create the application again as docs/deploying/gitops.md describes"
+{{- /* The job that removes nodes connects to the old gateways with the new protocol. */}}
+if [ "${LAST_BROKERS:-0}" -gt {{ int .Values.broker.replicaCount }} ] || [ "${LAST_CONTROLLERS:-0}" -gt {{ int .Values.controller.replicaCount }} ]; then
+  unchanged "While nodes are removed, the security protocol" "$LAST_PROTOCOL" {{ include "strom.protocol" . }} \
+    "Change tls.enabled and sasl.enabled in a separate sync"
+fi
+{{- include "strom.sync.certificate.checks" . }}
+{{- end -}}
+
+{{/* "true" if the cluster was not installed by Helm with the chart of 0.5 or later, or empty. Values with the default auto then keep the
+behavior of 0.4. */}}
+{{- define "strom.has.old.defaults" -}}
+{{- with lookup "v1" "Secret" .Release.Namespace (printf "%s-cluster" (include "strom.fullname" .)) -}}
+{{- if not (dig "data" "defaults" "" .) }}true{{ end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The Secrets whose keys a job generates, by purpose, as JSON. They would otherwise change with each rendering. */}}
@@ -58,7 +72,7 @@ unchanged "The source of the certificates of internalTls" "$LAST_INTERNAL_TLS" {
 {{- define "strom.generated.script" -}}
 {{- $secrets := include "strom.generated.secrets" . | fromJson -}}
 umask 077
-cd /run/strom
+cd /run/job
 {{- with $secrets.cluster }}
 head -c 16 /dev/urandom | base64 | tr +/ A_ | tr -d '=\n' > cluster-id
 strom fill-secret {{ . }} cluster-id

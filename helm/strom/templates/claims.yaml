@@ -3,38 +3,12 @@
 annotations that prevent this. */ -}}
 {{- if include "strom.without.lookup" . }}
 {{- $name := printf "%s-claims" (include "strom.fullname" .) }}
-{{- $pods := include "strom.pod.names" (list . "broker" "controller") | fromJsonArray }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "strom.labels" . | nindent 4 }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "strom.labels" . | nindent 4 }}
-rules:
-  - apiGroups: [""]
-    resources: [persistentvolumeclaims]
-    resourceNames: [data-{{ join ", data-" $pods }}]
-    verbs: [get, patch]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "strom.labels" . | nindent 4 }}
-roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }} }
-subjects:
-  - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }} }
+{{- $claims := list }}
+{{- range include "strom.pod.names" (list . "broker" "controller") | fromJsonArray }}{{ $claims = append $claims (print "data-" .) }}{{ end }}
+{{ include "strom.job.account" (dict "root" . "name" $name "resource" "persistentvolumeclaims" "names" $claims "verbs" (list "get" "patch")) }}
 ---
 {{- /* An older image lacks the command, and a downgrade must not fail. */}}
-{{- $script := printf "strom protect-claims --help > /dev/null || exit 0\nexec strom protect-claims data-%s" (join " data-" $pods) }}
+{{- $script := printf "strom protect-claims --help > /dev/null || exit 0\nexec strom protect-claims %s" (join " " $claims) }}
 {{ include "strom.hook" (dict "root" . "name" "claims" "hook" "post-install,post-upgrade" "weight" -1 "script" $script "retries" 5
   "offline" true "account" $name) }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- include "strom.defaults" . -}}
-{{- /* The cluster id and other values that must not change. Like the volumes, this Secret remains after an uninstall. */ -}}
+{{- /* The cluster id and other values that must not change. Like the volumes, this Secret remains after an uninstall. The job
+strom-access adds the key access, which no manifest may have. */ -}}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -16,3 +17,6 @@ data:
   controller-node-id-base: {{ int .Values.controller.nodeIdBase | toString | b64enc }}
   broker-node-id-base: {{ int .Values.broker.nodeIdBase | toString | b64enc }}
   controllers: {{ include "strom.founders" . | b64enc }}
+  {{- if not (or (include "strom.without.lookup" .) (include "strom.has.old.defaults" .)) }}
+  defaults: {{ b64enc "0.5" }}
+  {{- end }}

@@ -8,6 +8,7 @@
 {{- $tier := dict "root" $ "tier" "console" "values" . -}}
 {{- $login := dict "root" $ "keys" (list "tls.crt") -}}
 {{- $oidc := .oidc | default dict -}}
+{{- $tlsSecret := dig "existingSecret" "" (.tls | default dict) -}}
 {{- $needsBrokers := or (include "strom.zones" $) (include "strom.broker.gateway" (dict "root" $ "tier" "broker")) -}}
 {{- if and $oidc.issuer (not (and $oidc.clientId $oidc.redirectUrl)) -}}
 {{- fail "console.oidc.issuer needs console.oidc.clientId and console.oidc.redirectUrl" -}}
@@ -61,9 +62,10 @@ spec:
               {{- include "strom.trust.script" $ | nindent 14 }}
               {{- with .historyUser }}
               umask 077
+              password=$(printf %s "$HISTORY_PASSWORD" | {{ include "strom.password.escape" $ }})
               cat /run/strom/client.properties - > /run/strom/history.properties <<END
               sasl.mechanism=SCRAM-SHA-512
-              sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="{{ . }}" password="$HISTORY_PASSWORD";
+              sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="{{ . }}" password="$password";
               END
               set -- --history-config=/run/strom/history.properties "$@"
               {{- end }}
@@ -74,6 +76,10 @@ spec:
           {{- end }}
           args:
             - --listen=[::]:8080
+            {{- if $tlsSecret }}
+            - --tls-certificate=/etc/strom-console-tls/tls.crt
+            - --tls-key=/etc/strom-console-tls/tls.key
+            {{- end }}
             {{- if not .clusters }}
             - --bootstrap-server={{ include "strom.console.bootstrap" $ }}
             {{- end }}
@@ -116,6 +122,9 @@ spec:
           volumeMounts:
             - { name: config, mountPath: /etc/strom, readOnly: true }
             - { name: tmp, mountPath: /tmp }
+            {{- if $tlsSecret }}
+            - { name: console-tls, mountPath: /etc/strom-console-tls, readOnly: true }
+            {{- end }}
             {{- with include "strom.login.mounts" $login | trim }}{{ . | nindent 12 }}{{ end }}
             {{- range $name, $properties := .clusters }}
             {{- if $properties.existingSecret }}
@@ -127,6 +136,10 @@ spec:
           configMap: { name: {{ include "strom.fullname" $ }} }
         - name: tmp
           emptyDir: {}
+        {{- with $tlsSecret }}
+        - name: console-tls
+          secret: { secretName: {{ quote . }}, defaultMode: 0440 }
+        {{- end }}
         {{- with include "strom.login.volumes" $login | trim }}{{ . | nindent 8 }}{{ end }}
         {{- range $name, $properties := .clusters }}
         {{- with $properties.existingSecret }}
@@ -146,7 +159,7 @@ spec:
   selector:
     {{- $selector | nindent 4 }}
   ports:
-    - { name: http, port: 8080, targetPort: http }
+    - { name: http, port: 8080, targetPort: http{{ if $tlsSecret }}, appProtocol: https{{ end }} }
 {{- if $needsBrokers }}
 ---
 # The admin servers of ready brokers. The brokers' own Service also lists pods that are down, which would delay the console.

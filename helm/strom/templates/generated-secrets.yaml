@@ -16,34 +16,7 @@ metadata:
     {{- include "strom.keep" $ | nindent 4 }}
 ---
 {{- end }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "strom.labels" $ | nindent 4 }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "strom.labels" $ | nindent 4 }}
-rules:
-  - apiGroups: [""]
-    resources: [secrets]
-    resourceNames: {{ values $secrets | sortAlpha | toJson }}
-    verbs: [get, update]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {{ $name }}
-  labels:
-    {{- include "strom.labels" $ | nindent 4 }}
-roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }} }
-subjects:
-  - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ $.Release.Namespace | quote }} }
+{{ include "strom.job.account" (dict "root" $ "name" $name "resource" "secrets" "names" (values $secrets | sortAlpha) "verbs" (list "get" "update")) }}
 ---
 {{- $pod := include "strom.cli.spec" (dict "root" $ "name" "secrets" "script" (include "strom.generated.script" $) "offline" true "account" $name) }}
 apiVersion: batch/v1

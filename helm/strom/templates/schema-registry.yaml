@@ -19,5 +19,7 @@ spec:
     {{- include "strom.selector" . | nindent 4 }}
     app.kubernetes.io/component: gateway
   ports:
+    # The console and `strom schema` look for the registry on the host of their bootstrap server.
+    - { name: kafka, port: 9092, targetPort: kafka }
     - { name: schema-registry, port: 8081, targetPort: schema-registry }
 {{- end }}

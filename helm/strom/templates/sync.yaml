@@ -12,10 +12,12 @@ data:
   LAST_CONTROLLERS: {{ int .Values.controller.replicaCount | quote }}
   LAST_BROKERS: {{ int .Values.broker.replicaCount | quote }}
   LAST_INTERNAL_TLS: {{ include "strom.internal.source" . | default "none" }}
+  LAST_PROTOCOL: {{ include "strom.protocol" . }}
+  LAST_TLS_HOSTS: {{ include "strom.sync.hosts" . | quote }}
   {{- /* Users and ACLs change only a hook, which does not start an automated sync. */}}
   LAST_ACCESS: {{ list .Values.sasl .Values.authorization | toJson | sha256sum | quote }}
   LAST_CLUSTER_ID_VALUE: {{ .Values.clusterId | quote }}
 ---
 {{ include "strom.hook" (dict "root" . "name" "before-sync" "hook" "pre-upgrade" "weight" -1 "script" (include "strom.sync.checks" .) "retries" 0
-  "offline" true "beforeSync" true) }}
+  "offline" true "beforeSync" true "certificates" (include "strom.sync.certificates" . | fromYamlArray)) }}
 {{- end }}

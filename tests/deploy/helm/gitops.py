@@ -5,12 +5,19 @@ import os
 import pathlib
 import re
 import shutil
+import socket
 import subprocess
 import tempfile
 
+import access
 import openshift
 import yaml
 from rendering import CHART, named, render, settings, template, value_sets
+
+from harness.authority import Authority
+from harness.ports import free_ports
+from harness.sandbox import Processes
+from harness.servers import find_binary
 
 ID = "clusterId=c3Ryb20taGVsbS10ZXN0MA"
 SECURE = [CHART / "values-secure.yaml"]
@@ -33,10 +40,10 @@ def manifests(helm, files, *given):
 
 
 def check_renderings_are_identical(helm):
-    """Two renderings are identical, and have the same Secrets as an installation."""
+    """Two renderings are identical, also with --is-upgrade, and have the same Secrets as an installation."""
     for name, files in value_sets().items():
         text = manifests(helm, files)
-        assert text == manifests(helm, files), name
+        assert text == manifests(helm, files) == manifests(helm, files, "--is-upgrade"), name
         found = named(text)
         assert len(found) == sum(bool(manifest) for manifest in yaml.safe_load_all(text)), f"{name}: duplicate names"
         assert secrets(found).keys() == secrets(named(render(helm, files))).keys(), name
@@ -65,7 +72,7 @@ def generate(found, before):
         (folder / "strom").write_text(FILL_SECRET)
         (folder / "strom").chmod(0o755)
         script, = generator(found)["spec"]["template"]["spec"]["containers"][0]["args"]
-        subprocess.run(["sh", "-ec", script.replace("/run/strom", f"{folder}/run")], env={"PATH": f"{folder}:{os.defpath}"},
+        subprocess.run(["sh", "-ec", script.replace("/run/job", f"{folder}/run")], env={"PATH": f"{folder}:{os.defpath}"},
                        check=True, text=True, capture_output=True)
         return {name: {file.name: file.read_bytes() for file in (folder / name).iterdir()} for name in before}
 
@@ -82,6 +89,8 @@ def check_generated_secrets(helm):
     """The job generates what an installation has. It keeps all values but the gateways' certificate, also those of Helm."""
     first, installed = named(manifests(helm, SECURE)), secrets(named(render(helm, SECURE)))
     generated = generate(first, secrets(first))
+    # Only Helm knows whether a cluster is new.
+    del installed["test-strom-cluster"]["defaults"]
     assert {name: keys.keys() for name, keys in generated.items()} == {name: keys.keys() for name, keys in installed.items()}
     assert re.fullmatch(rb"\w{22}", generated["test-strom-cluster"]["cluster-id"]), generated["test-strom-cluster"]
     assert generated["test-strom-cluster"] != generate(first, secrets(first))["test-strom-cluster"], "two clusters have the same id"
@@ -119,17 +128,35 @@ def variables(container, live):
     return found
 
 
-def pre_sync(helm, live, *given, is_down=False):
+def mount_certificates(pod, live, folder):
+    """Writes the files that Kubernetes projects from the Secrets in `live`."""
+    folder.mkdir(exist_ok=True)
+    for source in next((volume["projected"]["sources"] for volume in pod.get("volumes", []) if volume["name"] == "certificates"), []):
+        keys = secrets(live).get(source["secret"]["name"], {})
+        for item in source["secret"]["items"]:
+            assert item["key"].endswith(".crt"), item
+            if item["key"] in keys:
+                (folder / item["path"]).write_bytes(keys[item["key"]])
+
+
+def pre_sync(helm, live, *given, is_down=False, controller=None):
     """Runs the scripts before a sync of a cluster with the objects in `live`. Returns whether they succeed, and their output."""
     printed = ""
-    with tempfile.TemporaryDirectory() as directory:
+    with tempfile.TemporaryDirectory() as directory, socket.socket() as stopped:
+        # Without a controller, connections to this socket are refused.
+        stopped.bind(("127.0.0.1", 0))
+        controller = controller or f"127.0.0.1:{stopped.getsockname()[1]}"
         strom = pathlib.Path(directory, "strom")
         strom.write_text(STROM)
         strom.chmod(0o755)
         for job in pre_sync_jobs(named(manifests(helm, [], ID, *given))):
             container, = job["spec"]["template"]["spec"]["containers"]
             environment = variables(container, live) | {"PATH": f"{directory}:{os.defpath}", "IS_DOWN": "yes" if is_down else ""}
-            ran = subprocess.run(container["command"] + container["args"], env=environment, text=True, capture_output=True)
+            environment["STROM_COMMAND_CONFIG"] = f"{directory}/client.properties"
+            mount_certificates(job["spec"]["template"]["spec"], live, pathlib.Path(directory, "certificates"))
+            script = container["args"][0].replace("/etc/strom-certificates", f"{directory}/certificates")
+            script = re.sub(r"(?m)^controller=.*", f"controller={controller}", script).replace("/run/strom", directory)
+            ran = subprocess.run([*container["command"], script], env=environment, text=True, capture_output=True)
             printed += ran.stdout + ran.stderr
             if ran.returncode != 0:
                 return False, printed.strip()
@@ -161,6 +188,63 @@ def check_fixed_values(helm):
         assert not has_succeeded and reason in printed and "cluster scale" not in printed, printed
     assert not pre_sync(helm, named(render(helm, [])))[0], "a sync replaces the id that Helm has generated"
     assert pre_sync(helm, named(render(helm, [])), "clusterId=")[0]
+
+
+def check_protocol_during_removal(helm):
+    """A sync may change the security protocol or remove nodes, but not both."""
+    for more in ("broker.replicaCount=4", "controller.replicaCount=5"):
+        live = named(manifests(helm, [], ID, more))
+        has_succeeded, printed = pre_sync(helm, live, "sasl.enabled=true")
+        assert not has_succeeded and "cannot change from PLAINTEXT to SASL_PLAINTEXT" in printed and SCALE not in printed, printed
+        assert pre_sync(helm, live, more, "sasl.enabled=true") == (True, "")
+
+
+def own_secret(**files):
+    data = {name.replace("_", "-") + ".crt": base64.b64encode(file.read_bytes()).decode() for name, file in files.items()}
+    return {("Secret", "own"): {"data": data}}
+
+
+def check_names_in_certificate(helm):
+    """A sync fails if it adds a name that the user's certificate lacks. Names that are in use already are only reported."""
+    own, direct = "tls.enabled=true,tls.existingSecret=own", "broker.gateway.enabled=true"
+    route = "gateway.external.type=TLSRoute,gateway.external.host=kafka.example.com,gateway.external.tlsRoute.parentRefs[0].name=a"
+    with tempfile.TemporaryDirectory() as directory:
+        authority = Authority(directory, "ca")
+        lacking = own_secret(tls=authority.issue("lacking", names="DNS:kafka.example.com"))
+        complete = own_secret(tls=authority.issue("complete", names="DNS:kafka.example.com,DNS:*.kafka.example.com,DNS:*.log.svc.cluster.local"))
+    before = named(manifests(helm, [], ID, own))
+    for given, host in ((direct, "test-strom-broker-direct-0.log.svc.cluster.local"), (route, "broker-0.kafka.example.com")):
+        assert pre_sync(helm, before | complete, own, given) == pre_sync(helm, before, own, given) == (True, "")
+        using, unknown = (named(manifests(helm, [], ID, own, given)) for _ in range(2))
+        del unknown["ConfigMap", "test-strom-last-sync"]["data"]["LAST_TLS_HOSTS"]
+        for live, may_sync in (({}, False), (before, False), (using, True), (unknown, True)):
+            has_succeeded, printed = pre_sync(helm, live | lacking, own, given)
+            assert has_succeeded == may_sync and f"not valid for {host}," in printed, printed
+
+
+def check_internal_certificates(helm):
+    """A sync fails if brokers would lack their certificates, or if the running controller has one from another CA."""
+    own = "internalTls.enabled=true,internalTls.existingSecret=own"
+    binary = pathlib.Path(find_binary(quick=True)).resolve()
+    with tempfile.TemporaryDirectory() as directory, Processes(pathlib.Path(directory), os.defpath, binary) as processes:
+        used, renamed = Authority(directory, "used"), Authority(directory, "renamed")
+        replaced = Authority(tempfile.mkdtemp(dir=directory), "used")
+        has_succeeded, printed = pre_sync(helm, own_secret(ca=used.certificate, broker_gateway_0=used.certificate), own, "broker.gateway.enabled=true")
+        assert not has_succeeded and "has no broker-gateway-1.crt" in printed, printed
+        assert pre_sync(helm, {}, own, "broker.gateway.enabled=true") == pre_sync(helm, own_secret(ca=replaced.certificate), own) == (True, "")
+        address, pem = f"127.0.0.1:{free_ports(1)[0]}", used.issue("controller", names="URI:strom://controller")
+        files = {"certificate": pem, "key": pem, "ca": used.certificate}
+        processes.start("controller", ["strom", "controller", "--node-id=1", "--data-dir=data", f"--grpc={address}", f"--voters=1@{address}",
+                                       f"--cluster-id={ID.partition('=')[2]}", "--admin=127.0.0.1:0",
+                                       *(f"--set=strom.grpc.tls.{kind}.file={file}" for kind, file in files.items())])
+        processes.wait_until_ready("controller", lambda: "BEGIN" in processes.run("openssl", "s_client", "-connect", address, text="", check=False).stdout)
+        both = pathlib.Path(directory, "both.crt")
+        both.write_bytes(renamed.certificate.read_bytes() + used.certificate.read_bytes())
+        for file, may_sync in ((used.certificate, True), (both, True), (renamed.certificate, False), (replaced.certificate, False)):
+            generated = {("Secret", "test-strom-internal-ca"): own_secret(tls=file)["Secret", "own"]}
+            for live, given in ((own_secret(ca=file), own), (generated, "internalTls.enabled=true")):
+                has_succeeded, printed = pre_sync(helm, live, given, controller=address)
+                assert has_succeeded == may_sync == ("has been replaced" not in printed), (file, printed)
 
 
 def check_first_sync(helm):
@@ -227,13 +311,12 @@ def check_denials_come_first(helm):
 
 
 def check_no_lasting_differences(helm):
-    """The manifests contain the fields that Argo CD would report after each sync. Leftover Services are no difference."""
-    found = named(manifests(helm, [], ID, "metrics.podMonitor.enabled=true,broker.gateway.enabled=true,gateway.autoscaling.enabled=true"))
+    """The manifests contain the fields that Argo CD would report after each sync."""
+    found = named(manifests(helm, [], ID, "metrics.podMonitor.enabled=true,gateway.autoscaling.enabled=true"))
     for tier in ("controller", "broker"):
         claim, = found["StatefulSet", f"test-strom-{tier}"]["spec"]["volumeClaimTemplates"]
         assert (claim["apiVersion"], claim["kind"]) == ("v1", "PersistentVolumeClaim"), claim
     assert found["PodMonitor", "test-strom"]["spec"]["podMetricsEndpoints"][0]["relabelings"][0]["action"] == "replace"
-    assert found["Service", "test-strom-broker-direct-2"]["metadata"]["annotations"]["argocd.argoproj.io/compare-options"] == "IgnoreExtraneous"
     assert "replicas" not in found["Deployment", "test-strom-gateway"]["spec"]
 
 
@@ -248,11 +331,14 @@ def check_version_with_revision(helm):
 
 
 def checks(helm):
-    return {
+    return access.checks(helm) | {
         "Argo CD: renderings are identical": (check_renderings_are_identical, helm),
         "Argo CD: generated Secrets": (check_generated_secrets, helm),
         "Argo CD: removal of nodes": (check_removal_of_nodes, helm),
         "Argo CD: values that cannot change": (check_fixed_values, helm),
+        "Argo CD: the protocol while nodes are removed": (check_protocol_during_removal, helm),
+        "Argo CD: names in the user's certificate": (check_names_in_certificate, helm),
+        "Argo CD: certificates of internalTls": (check_internal_certificates, helm),
         "Argo CD: the first sync": (check_first_sync, helm),
         "Argo CD: taking over a release": (check_taking_over, helm),
         "Argo CD: claims are protected": (check_claims_are_protected, helm),

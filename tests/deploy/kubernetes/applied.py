@@ -26,7 +26,8 @@ class Applied:
         super().__init__(options, helm, addresses)
         self.values |= {"openShift": "true", "podSecurityContext.runAsUser": USER_ID, "podSecurityContext.runAsGroup": 0,
                         "podSecurityContext.fsGroup": USER_ID, "broker.replicaCount": 4}
-        self.steps = [self.first_sync, self.no_difference, self.new_user, self.refused_changes, self.drained_broker]
+        self.steps = [self.first_sync, self.no_difference, self.new_user, self.removed_access, self.refused_changes,
+                      self.replaced_authority, self.changed_admin_password, self.drained_broker]
 
     def manifests(self, phase: str | None, **changes) -> list[str]:
         """The hooks of a phase in the order of their weights, or all other objects."""
@@ -83,22 +84,41 @@ class Applied:
 
     def no_difference(self):
         before = secrets()
+        arguments = ["template", RELEASE, str(self.chart), "-n", NAMESPACE, *self.value_arguments()]
+        assert output(self.helm, *arguments, "--is-upgrade") == output(self.helm, *arguments)
         assert (compared := self.apply("diff")).returncode == 0, compared.stdout + compared.stderr
         self.upgrade()
         assert secrets() == before
 
     def new_user(self):
-        """Only the gateways' certificate and the new password change."""
+        """Only the gateways' certificate, the new password and the record of users change."""
         before = secrets()
         self.upgrade(sasl__users=f"{{{USER},{OTHER},third}}")
         assert self.topics(self.create_client_files("third")) is not None
         after = secrets()
         del after[f"{RELEASE}-passwords"]["third"]
+        assert after[f"{RELEASE}-cluster"].pop("access") == before[f"{RELEASE}-cluster"].pop("access").rstrip() + b"\nuser third\n"
         assert after.pop(f"{RELEASE}-tls")["ca.crt"] == before.pop(f"{RELEASE}-tls")["ca.crt"] and after == before
 
     def refused_changes(self):
-        for change, reason in (({"clusterId": "A" * 22}, "clusterId cannot change"), ({"broker.replicaCount": 3}, "broker 3 has replicas")):
+        kubectl("create", "secret", "generic", "own", f"--from-literal=tls.crt={secrets()[f'{RELEASE}-ca']['tls.crt'].decode()}")
+        for change, reason in (({"clusterId": "A" * 22}, "clusterId cannot change"), ({"broker.replicaCount": 3}, "broker 3 has replicas"),
+                               ({"broker.replicaCount": 3, "tls.enabled": "false"}, "the security protocol cannot change"),
+                               ({"tls.existingSecret": "own", "broker.gateway.enabled": "true"}, "is not valid for")):
             assert reason in (failure := self.run_hooks("pre-upgrade", **change) or ""), failure
+
+    def replaced_authority(self):
+        """A sync is refused while the Secret has a CA that the running pods do not use."""
+        def store(certificate: bytes) -> None:
+            kubectl("patch", "secret", f"{RELEASE}-internal-ca", "-p", json.dumps({"stringData": {"tls.crt": certificate.decode()}}))
+
+        before = secrets()
+        store(before[f"{RELEASE}-ca"]["tls.crt"])
+        try:
+            assert "has been replaced" in (failure := self.run_hooks("pre-upgrade") or ""), failure
+        finally:
+            store(before[f"{RELEASE}-internal-ca"]["tls.crt"])
+        assert (failure := self.run_hooks("pre-upgrade")) is None, failure
 
     def drained_broker(self):
         self.upgrade(broker__replicaCount=3, broker__scaleIn="drain")

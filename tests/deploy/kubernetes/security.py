@@ -166,3 +166,41 @@ class Security:
         assert self.topics(old) is None, "the old password is still accepted"
         self.log_in()
         assert self.cluster.login["sasl.password"] == "another-one" and TOPIC in self.topics(self.cluster.login)
+
+    def access(self) -> tuple[set[str], set[str]]:
+        """The users, and the names of the resources that have ACLs."""
+        users, acls = (json.loads(strom(kind, "list", "-o", "json")) for kind in ("user", "acl"))
+        return {user["user"] for user in users}, {acl["resource_name"] for acl in acls}
+
+    def add_access(self) -> None:
+        """Adds a user and an ACL to the values, and an ACL that was created by hand."""
+        by_hand = "--allow-principal User:manual --topic manual"
+        strom("user", "add", "manual")
+        strom("acl", "add", *by_hand.split())
+        acls = [*ACLS, by_hand, "--allow-principal User:added --producer --topic added"]
+        self.upgrade(sasl__users=f"{{{USER},{OTHER},added}}", authorization__acls=f"{{{','.join(acls)}}}")
+        assert self.access() == ({USER, OTHER, "manual", "added"}, {TOPIC, "orders", "manual", "added"}), self.access()
+
+    def removed_access(self) -> None:
+        """The job removes a user and an ACL that it has created, and keeps those that were created by hand."""
+        self.add_access()
+        login = self.create_client_files("added")
+        self.upgrade(sasl__users=f"{{{USER},{OTHER}}}", authorization__acls=f"{{{','.join(ACLS)}}}")
+        assert self.access() == ({USER, OTHER, "manual"}, {TOPIC, "orders", "manual"}), self.access()
+        assert self.topics(login) is None, "a removed user can log in"
+
+    def rolled_back_access(self) -> None:
+        """Rolls back to the revision with the added user, and then to the one without."""
+        for has_added in (True, False):
+            output(self.helm, "rollback", RELEASE, "-n", NAMESPACE)
+            self.wait_updated()
+            assert all(("added" in names) == has_added and "manual" in names for names in self.access()), self.access()
+
+    def changed_admin_password(self) -> None:
+        """Gateways and jobs work with quotes and backslashes in the password."""
+        login = self.create_client_files(USER) | {"sasl.username": "admin", "sasl.password": "a\"b\\n'c $(HOME)"}
+        kubectl("patch", "secret", f"{RELEASE}-passwords", "-p", json.dumps({"stringData": {"admin": login["sasl.password"]}}))
+        kubectl("rollout", "restart", "deploy", "-l", f"app.kubernetes.io/instance={RELEASE}")
+        self.wait_updated()
+        self.upgrade()
+        assert TOPIC in self.topics(login)

@@ -105,6 +105,9 @@ class Release:
     def secret(self, name):
         return self.kubernetes.secret(NAMESPACE, name)
 
+    def labels(self, namespace, secret):
+        return self.kubernetes.call("GET", f"/api/v1/namespaces/{namespace}/secrets/{secret}")["metadata"]["labels"]
+
     def topics(self):
         return {topic["name"]: topic for topic in self.node.json("topic", "list")}
 

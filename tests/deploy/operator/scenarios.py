@@ -1,11 +1,13 @@
 """What people do with KafkaTopic and KafkaUser resources. The tests share one cluster, and each one uses its own names."""
 
 from release import CHART, CLUSTER, HOME, NAMESPACE, RESTORE_TIME, TOPIC, USER, VALUES, path
+from servers import run_job
 
 from harness.sandbox import Node, wait_for
 
 ALL = []
 SCRAM = {"authentication": {"type": "scram-sha-512"}}
+SOURCE_LABEL = {"operator.strom/password-source": "true"}
 FREQUENT_RESYNCS = "--resync-interval=200ms"
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
@@ -169,9 +171,41 @@ def existing_passwords_are_used(release):
     assert release.secret("bob")["password"] == "from Strimzi" and release.run_as(release.secret("bob"))
     release.create(USER, "carol", password_from("vault", "carol"))
     assert "vault" in release.failure(USER, "carol", "PasswordMissing")
-    release.create_secret("vault", {"carol": 'a "quoted" \\ one'})
+    release.create_secret("vault", {"carol": 'a "quoted" \\ one'}, labels=SOURCE_LABEL)
     release.status(USER, "carol")
     assert release.secret("carol")["password"] == 'a "quoted" \\ one' and release.run_as(release.secret("carol"))
+
+
+@test
+def only_secrets_with_the_label_are_read(release):
+    release.create_secret("postgres", {"password": "private"})
+    release.create_secret("of-chart", {"admin": "private"}, labels=SOURCE_LABEL | release.labels(HOME, "strom-passwords"))
+    template = {"template": {"secret": {"metadata": {"labels": SOURCE_LABEL}}}}
+    for name, spec, cause in [("postgres", SCRAM | template, "operator.strom/password-source=true"),
+                              ("henry", password_from("postgres", "password"), "operator.strom/password-source=true"),
+                              ("ida", password_from("of-chart", "admin"), "Helm chart")]:
+        release.create(USER, name, spec)
+        assert cause in (message := release.failure(USER, name, "SecretNotAllowed")), message
+    assert [release.secret(name) for name in ("postgres", "henry", "ida")] == [{"password": "private"}, None, None]
+    release.processes.run("kubectl", "label", "secret", "postgres", "-n", NAMESPACE, "operator.strom/password-source=true")
+    release.status(USER, "henry")
+    release.delete(USER, "postgres", "henry", "ida")
+
+
+@test
+def a_user_keeps_a_secret_without_the_label(release):
+    """Its own Secret is as Strimzi and earlier releases have left it."""
+    release.create_secret("unlabelled", {"jane": "first", "other": "private"})
+    release.create_secret("jane", {"password": "first"}, labels={"strimzi.io/kind": USER})
+    release.create(USER, "jane", password_from("unlabelled", "jane"))
+    release.status(USER, "jane")
+    release.kubernetes.call("PATCH", f"/api/v1/namespaces/{NAMESPACE}/secrets/unlabelled", {"stringData": {"jane": "second"}})
+    release.change(USER, "jane", allow("letters", "Read"))
+    release.status(USER, "jane")
+    release.change(USER, "jane", password_from("unlabelled", "other"))
+    release.failure(USER, "jane", "SecretNotAllowed")
+    assert release.secret("jane")["password"] == "second" and release.run_as(release.secret("jane"))
+    release.delete(USER, "jane")
 
 
 @test
@@ -200,7 +234,7 @@ def the_secrets_of_strimzi_are_kept(release):
 
 @test
 def a_mirror_keeps_its_topics_until_the_promotion(release):
-    source = Node(release.processes, "source")
+    source = Node(release.processes, "source", properties="log.retention.ms=-1")
     source.run("topic", "create", "copied", "--partitions=1")
     (release.processes.folder / "old.properties").write_text(f"bootstrap.servers={source.address}\n")
     release.node.run("mirror", "create", "old")
@@ -208,6 +242,9 @@ def a_mirror_keeps_its_topics_until_the_promotion(release):
     release.create(TOPIC, "copied", {"partitions": 2})
     assert "mirror old" in release.failure(TOPIC, "copied", "Mirrored")
     wait_for("the promotion", lambda: release.node.run("mirror", "promote", "old", "--all", "--yes", check=False).returncode == 0)
+    assert "retention.ms=-1" in release.failure(TOPIC, "copied", "RetentionShortened")
+    assert str(release.configs("copied")["retention.ms"]) == "-1"
+    release.change(TOPIC, "copied", {"config": {"retention.ms": 1000000}})
     release.status(TOPIC, "copied")
     assert release.topics()["copied"]["partitions"] == 2
     release.node.run("mirror", "delete", "old", "--yes")
@@ -227,7 +264,7 @@ def work_continues_after_outages(release):
 
 @test
 def resyncs_repair_drift(release):
-    release.create_secret("rotated", {"password": "first"})
+    release.create_secret("rotated", {"password": "first"}, labels=SOURCE_LABEL)
     release.create(TOPIC, "steady", {"config": {"retention.ms": 1000000}})
     release.create(TOPIC, "vanishing", {})
     release.create(USER, "greta", password_from("rotated", "password") | allow("steady", "Read"))
@@ -291,8 +328,28 @@ def by_default_a_topic_outlives_its_resource(release):
 
 def upgrade(release, value):
     release.stop_operator()
-    release.helm("upgrade", "strom", CHART, "--no-hooks", *VALUES, "--set", f"resources.installCrds=false,{value}")
+    release.helm("upgrade", "strom", CHART, "--install", "--no-hooks", *VALUES, "--set", f"resources.installCrds=false,{value}")
     release.operate()
+
+
+@test
+def an_uninstall_removes_the_finalizers_and_deletes_nothing(release):
+    release.create(TOPIC, "remaining", {}, finalizers=["example.com/other"])
+    release.create(USER, "karl", SCRAM)
+    release.status(TOPIC, "remaining")
+    release.status(USER, "karl")
+    secret = release.secret("karl")
+    # The operator still runs, as a terminating pod would.
+    release.processes.start("uninstall", ["helm", "uninstall", "strom", "--namespace", HOME])
+    run_job(release.kubernetes, HOME, "strom-finalizers")
+    wait_for("the uninstall", lambda: 'release "strom" uninstalled' in release.processes.log("uninstall"))
+    assert release.get(TOPIC, "remaining")["metadata"]["finalizers"] == ["example.com/other"]
+    assert not release.kubernetes.call("GET", f"/apis/rbac.authorization.k8s.io/v1/namespaces/{NAMESPACE}/roles")["items"]
+    release.change(TOPIC, "remaining", finalizers=None)
+    release.delete(TOPIC, "remaining")
+    release.delete(USER, "karl")
+    assert "remaining" in release.topics() and release.run_as(secret)
+    upgrade(release, "resources.deleteTopics=true")
 
 
 @test

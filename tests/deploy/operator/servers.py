@@ -9,7 +9,7 @@ import urllib.error
 import urllib.request
 
 from harness.ports import free_ports
-from harness.sandbox import DEADLINE_S
+from harness.sandbox import DEADLINE_S, wait_for
 
 
 class Kubernetes:
@@ -81,16 +81,36 @@ class Kubernetes:
         return found and {key: base64.b64decode(value).decode() for key, value in found["data"].items()}
 
 
+def service_account(kubernetes, namespace, pod):
+    """Writes the files that Kubernetes would mount into the pod. Returns their folder, and the variables of the API server."""
+    request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
+    token = kubernetes.call("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts/{pod['serviceAccountName']}/token", request)
+    account = kubernetes.processes.folder / pod["serviceAccountName"]
+    account.mkdir(exist_ok=True)
+    (account / "token").write_text(token["status"]["token"])
+    (account / "ca.crt").write_text(kubernetes.certificate.read_text())
+    return account, {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(kubernetes.port)}
+
+
+def run_job(kubernetes, namespace, name):
+    """Waits for a Job, runs its script with the token of its service account, and reports it as complete."""
+    job = f"/apis/batch/v1/namespaces/{namespace}/jobs/{name}"
+    pod = wait_for(f"the job {name}", lambda: kubernetes.call("GET", job))["spec"]["template"]["spec"]
+    account, variables = service_account(kubernetes, namespace, pod)
+    container = pod["containers"][0]
+    script = f"{container['args'][0].rstrip()} --service-account={account}"
+    command = ["env", *(f"{key}={value}" for key, value in variables.items()), *container["command"], script]
+    wait_for(f"the success of {name}", lambda: kubernetes.processes.run(*command, check=False).returncode == 0)
+    time = "2020-01-01T00:00:00Z"
+    conditions = [{"type": kind, "status": "True"} for kind in ("SuccessCriteriaMet", "Complete")]
+    kubernetes.call("PATCH", f"{job}/status", {"status": {"startTime": time, "completionTime": time, "succeeded": 1, "conditions": conditions}})
+
+
 def start_operator(kubernetes, node, namespace, deployment, *more):
     """Runs the container of the Deployment with the token of its service account. Only paths and addresses differ."""
     processes, folder = kubernetes.processes, kubernetes.processes.folder
     pod = kubernetes.call("GET", f"/apis/apps/v1/namespaces/{namespace}/deployments/{deployment}")["spec"]["template"]["spec"]
-    request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
-    token = kubernetes.call("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts/{pod['serviceAccountName']}/token", request)
-    account = folder / "service-account"
-    account.mkdir(exist_ok=True)
-    (account / "token").write_text(token["status"]["token"])
-    (account / "ca.crt").write_text(kubernetes.certificate.read_text())
+    account, api_server = service_account(kubernetes, namespace, pod)
 
     def local(text):
         return text.replace("/etc/strom-clients", str(folder)).replace("/run/strom", str(folder))
@@ -100,9 +120,8 @@ def start_operator(kubernetes, node, namespace, deployment, *more):
         return kubernetes.secret(namespace, source["name"])[source["key"]] if source else local(variable["value"])
 
     container = pod["containers"][0]
-    variables = {variable["name"]: value(variable) for variable in container["env"]} | {
-        "STROM_BOOTSTRAP_SERVERS": node.address, "KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(kubernetes.port)}
+    variables = {variable["name"]: value(variable) for variable in container["env"]} | api_server | {"STROM_BOOTSTRAP_SERVERS": node.address}
     replaced = {word.partition("=")[0] for word in more}
     given = [word for word in container["args"] if word.partition("=")[0] not in replaced]
     processes.start("operator", [*map(local, container["command"]), *given, *more, f"--service-account={account}"], variables)
-    return token["status"]["token"]
+    return (account / "token").read_text()
