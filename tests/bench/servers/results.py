@@ -29,12 +29,15 @@ class Results:
             new.write_text(json.dumps(self.cases, indent=1) + "\n")
             new.replace(self.file)
 
-    def medians(self, brokers: int, case: str) -> dict[str, Figures]:
+    def rounds(self, brokers: int, case: str) -> dict[str, list[Figures]]:
         """The figures of each server that ran the case, in the order of the run. Empty if the case has no results."""
-        rounds = self.cases.get(str(brokers), {}).get(case, {}).get("rounds", {})
+        rounds: dict[str, list[Figures]] = self.cases.get(str(brokers), {}).get(case, {}).get("rounds", {})
+        return rounds
+
+    def medians(self, brokers: int, case: str) -> dict[str, Figures]:
         return {
             server: {name: statistics.median(figures[name] for figures in of_server) for name in of_server[0]}
-            for server, of_server in rounds.items()
+            for server, of_server in self.rounds(brokers, case).items()
         }
 
     def conditions(self) -> list[str]:

@@ -11,15 +11,16 @@ PERCENTILES, SIZES = ["p50", "p99", "p999"], ["10", "100", "1000"]
 
 @dataclass
 class Row:
-    """Each cell of the row shows these figures of the case."""
+    """Each cell of the row shows these figures of the case, and the range of the rounds for the figure `ranged`."""
 
     case: str
     label: str
     figures: list[str]
+    ranged: str = ""
 
 
 def speed(case: str, label: str) -> list[Row]:
-    return [Row(case, f"{label}, MB/s", ["MB/s"]), Row(case, "Server CPU seconds per GB", ["cpu"])]
+    return [Row(case, f"{label}, MB/s", ["MB/s"], "MB/s"), Row(case, "Server CPU seconds per GB", ["cpu"])]
 
 
 ROWS = [
@@ -30,9 +31,9 @@ ROWS = [
     *speed("fan-out", "Ten consumers of the same topic"),
     *speed("raw", "Consume without checking CRCs"),
     *speed("raw-fan-out", "Ten consumers without checking CRCs"),
-    Row("latency", "Acknowledgement latency at 20,000 records/s, p50 / p99 / p99.9, ms", PERCENTILES),
-    Row("synced-latency", "Acknowledgement latency, synced", PERCENTILES),
-    Row("deletion-latency", "Acknowledgement latency while large topics are deleted", PERCENTILES),
+    Row("latency", "Acknowledgement latency at 20,000 records/s, p50 / p99 / p99.9, ms", PERCENTILES, "p99"),
+    Row("synced-latency", "Acknowledgement latency, synced", PERCENTILES, "p99"),
+    Row("deletion-latency", "Acknowledgement latency while large topics are deleted", PERCENTILES, "p99"),
     *speed("tls-produce", "Produce with TLS"),
     *speed("tls-consume", "Consume with TLS"),
     *speed("share", "1,000 share consumers of one topic with 10 partitions"),
@@ -47,19 +48,23 @@ ROWS = [
 ]
 
 
-def cells(row: Row, medians: dict[str, Figures], servers: list[str]) -> list[str]:
+def cells(row: Row, medians: dict[str, Figures], rounds: dict[str, list[Figures]], servers: list[str]) -> list[str]:
     """The figures of each server, and then their ratios to the last server. A cell is empty if its server was not measured."""
     base = medians.get(servers[-1], {})
 
-    def values(figures: Figures) -> str:
-        return " / ".join(rounded(figures[name], 3) for name in row.figures)
+    def values(server: str) -> str:
+        text = " / ".join(rounded(medians[server][name], 3) for name in row.figures)
+        if row.ranged and len(rounds[server]) > 1:
+            each = [figures[row.ranged] for figures in rounds[server]]
+            text += f" ({rounded(min(each), 3)}–{rounded(max(each), 3)})"
+        return text
 
     def ratios(figures: Figures) -> str:
         return " / ".join(rounded(figures[name] / base[name], 2) if base.get(name) else "–" for name in row.figures)
 
     return [
         row.label,
-        *(values(medians[server]) if server in medians else "" for server in servers),
+        *(values(server) if server in medians else "" for server in servers),
         *(ratios(medians[server]) if server in medians else "" for server in servers[:-1]),
     ]
 
@@ -71,5 +76,6 @@ def table(results: Results, brokers: int, case: str | None = None) -> str:
         return ""
     servers = sorted(dict.fromkeys(server for _, medians in rows for server in medians), key=lambda server: server == KAFKA)
     header = [TITLES[brokers], *servers, *(f"{server} ÷ {servers[-1]}" for server in servers[:-1])]
-    lines = [f"| {' | '.join(line)} |" for line in [header, *(cells(row, medians, servers) for row, medians in rows)]]
+    body = [cells(row, medians, results.rounds(brokers, row.case), servers) for row, medians in rows]
+    lines = [f"| {' | '.join(line)} |" for line in [header, *body]]
     return "\n".join([lines[0], f"|---|{'--:|' * (len(header) - 1)}", *lines[1:]])
