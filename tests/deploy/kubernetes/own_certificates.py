@@ -38,7 +38,8 @@ class OwnCertificates:
 
     def only_own_keys(self) -> None:
         for n in range(3):
-            found = kubectl("exec", f"{RELEASE}-broker-{n}", "--", "find", "/etc/strom-tls", "/run", "-name", "*.key")
+            # The image may lack `find`.
+            found = kubectl("exec", f"{RELEASE}-broker-{n}", "--", "grep", "-Rls", "--include=*.key", "", "/etc/strom-tls", "/run")
             assert found.split() == [f"/etc/strom-tls/broker-{n}.key"], found
 
     def renewed_certificate(self) -> None:
