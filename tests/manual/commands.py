@@ -118,7 +118,9 @@ def checkout(root: pathlib.Path, binary: pathlib.Path | None) -> Iterator[Termin
         folder = pathlib.Path(scratch, "strom")
         folder.mkdir()
         tracked = subprocess.run(["git", "ls-files", "-z"], cwd=root, check=True, capture_output=True).stdout
-        subprocess.run(["xargs", "-0", "cp", "-a", "--parents", "-t", folder], cwd=root, input=tracked, check=True)
+        # Git also lists a deleted file, such as the result of a check that is running again.
+        existing = b"\0".join(name for name in tracked.split(b"\0") if name and os.path.lexists(root / os.fsdecode(name)))
+        subprocess.run(["xargs", "-0", "cp", "-a", "--parents", "-t", folder], cwd=root, input=existing, check=True)
         # The reader has no profile, and no variables of Strom or of an outer make.
         environment = {name: value for name, value in os.environ.items() if name == "STROM_CACHE_DIR" or not name.startswith(("STROM_", "KAFKA_", "MAKE"))}
         environment["XDG_CONFIG_HOME"] = scratch
