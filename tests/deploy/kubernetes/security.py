@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import time
 
+from harness import tools
 from harness.results import Missing
 from harness.waiting import Wait
 
@@ -111,12 +112,13 @@ class Security:
         assert phase == "Succeeded", kubectl("logs", "inside")
 
     def java_tools(self):
-        """Runs Kafka's kafka-topics with the same client.properties, if tests/compat has downloaded Kafka."""
+        """Runs Kafka's kafka-topics with the same client.properties."""
         import java
 
         self.create_client_files(USER)
         arguments = ["--bootstrap-server", self.cluster.bootstrap, "--command-config", "client.properties", "--list"]
         try:
+            tools.build_java()
             command = java.command("org.apache.kafka.tools.TopicCommand", *arguments)
         except Missing as reason:
             if reason.is_failure:
