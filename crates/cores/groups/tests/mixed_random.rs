@@ -43,8 +43,11 @@ struct Client {
     /// An assignment that the client has not applied yet.
     wanted: Option<Partitions>,
     must_report: bool,
-    /// The client has missed a reply.
     must_say_all: bool,
+    /// The last request has no successful reply. Its report may have let another member have the `wanted` partitions.
+    is_retrying: bool,
+    /// After a timeout, the client sends the same request again, as librdkafka does. Java's sends all fields.
+    repeats_requests: bool,
     topics: Vec<&'static str>,
     regex: Option<&'static str>,
     phase: Phase,
@@ -68,11 +71,13 @@ impl Client {
             ErrorCode::None => {
                 self.epoch = reply.member_epoch;
                 self.must_say_all = false;
+                self.must_report = false;
+                self.is_retrying = false;
                 if let Some(assignment) = &reply.assignment {
                     self.wanted = Some(assignment.iter().copied().collect());
                 }
             }
-            ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => self.forget(),
+            ErrorCode::UnknownMemberId => self.forget(),
             ErrorCode::UnreleasedInstanceId
             | ErrorCode::CoordinatorNotAvailable
             | ErrorCode::NotCoordinator
@@ -131,6 +136,8 @@ impl World {
             wanted: None,
             must_report: false,
             must_say_all: true,
+            is_retrying: false,
+            repeats_requests: index % 2 == 0,
             topics: vec!["t"],
             regex: None,
             phase: Phase::Dead,
@@ -173,6 +180,7 @@ impl World {
             (Phase::Dead | Phase::Waiting(_), _) => {}
             (Phase::Idle, false) => {
                 if self.rng.chance(70)
+                    && !client.is_retrying
                     && let Some(wanted) = client.wanted.take()
                 {
                     client.owned = wanted;
@@ -208,7 +216,8 @@ impl World {
     fn beat(&mut self, index: usize, leaving: Option<i32>) {
         let client = &mut self.clients[index];
         let is_full = client.must_say_all || client.epoch == 0;
-        let reports = is_full || std::mem::take(&mut client.must_report);
+        let reports = is_full || client.must_report;
+        client.is_retrying = true;
         self.send(index, |request, client| {
             let heartbeat = ConsumerGroupHeartbeat {
                 group_id: GROUP.to_owned(),
@@ -301,7 +310,7 @@ impl World {
                 self.clients[index].phase = Phase::Dead;
             }
             92 => self.shell.reload(),
-            93 => {
+            93 if !matches!(self.clients[index].phase, Phase::Waiting(_)) => {
                 let topics = if self.rng.chance(50) {
                     vec!["t"]
                 } else {
@@ -331,9 +340,9 @@ impl World {
             if self.clients[index].phase != Phase::Waiting(request) {
                 continue;
             }
-            if self.loses_answers && self.rng.chance(3) {
+            if self.loses_answers && self.rng.chance(10) {
                 let client = &mut self.clients[index];
-                client.must_say_all = true;
+                client.must_say_all |= !client.repeats_requests;
                 client.phase = if client.is_classic {
                     Phase::Out
                 } else {

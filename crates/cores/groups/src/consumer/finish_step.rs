@@ -15,6 +15,7 @@ use crate::replies::{ConsumerGroupHeartbeatReply, Reply};
 use crate::timers::Timer;
 
 /// Heartbeat interval of a member that waits for partitions. Nobody reads them until the member asks again.
+/// librdkafka also uses the interval as the timeout of its request, so a short stall makes it miss a reply.
 pub(crate) const WAITING_HEARTBEAT_MS: i32 = 1_000;
 
 impl ConsumerGroup {
@@ -78,8 +79,8 @@ impl ConsumerGroup {
             } => {
                 let reply = match self.advance(cx, &member_id, &report) {
                     Some(now) => {
-                        let has_changed = !now.assigned.keys().eq(current.assigned.keys());
-                        self.heartbeat_reply(cx, member_id, &now, is_full || has_changed)
+                        let may_differ = self.may_have_other_partitions(&member_id, &report, &current, &now);
+                        self.heartbeat_reply(cx, member_id, &now, is_full || may_differ)
                     }
                     None => ConsumerGroupHeartbeatReply::failed(ErrorCode::UnknownMemberId, None),
                 };
@@ -88,7 +89,24 @@ impl ConsumerGroup {
         }
     }
 
-    fn heartbeat_reply(
+    /// Whether a member needs its assignment, which its heartbeat has changed from `before` to `now`.
+    fn may_have_other_partitions(
+        &mut self,
+        member_id: &Arc<str>,
+        report: &MemberReport,
+        before: &CurrentAssignment,
+        now: &CurrentAssignment,
+    ) -> bool {
+        let has_changed = !now.assigned.keys().eq(before.assigned.keys());
+        if has_changed && now.member_epoch == before.member_epoch {
+            self.unacknowledged.insert(Arc::clone(member_id));
+        } else if (report.owned.as_ref()).is_some_and(|owned| owned.iter().eq(now.assigned.keys())) {
+            self.unacknowledged.remove(member_id);
+        }
+        has_changed || self.unacknowledged.contains(member_id)
+    }
+
+    pub(super) fn heartbeat_reply(
         &self,
         cx: &Context<'_>,
         member_id: Arc<str>,

@@ -1,6 +1,6 @@
 //! A consumer group (KIP-848): its committed state, and the changes of the current step and of the pending append.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use strom_types::RequestId;
@@ -32,6 +32,9 @@ pub(crate) struct ConsumerGroup {
     /// The regular expressions by which members subscribe. The log does not contain the client that subscribes, so an
     /// expression from the log has no filter until a member sends a heartbeat.
     pub(crate) filters: BTreeMap<Arc<str>, TopicFilter>,
+    /// Members whose partitions may have changed within their epoch, and that have not reported them since. Their epoch
+    /// would not reveal a lost reply, so each reply repeats the assignment.
+    pub(crate) unacknowledged: BTreeSet<Arc<str>>,
 }
 
 /// The topics that members with one regular expression get.
@@ -74,6 +77,7 @@ impl ConsumerGroup {
             queue: AppendQueue::default(),
             may_have_missed_topics: false,
             filters: BTreeMap::new(),
+            unacknowledged: BTreeSet::new(),
         }
     }
 
@@ -85,11 +89,12 @@ impl ConsumerGroup {
     /// The group was read from the log. All sessions start now.
     pub(crate) fn on_loaded(&mut self, cx: &mut Context<'_>) {
         self.committed = self.latest.clone();
-        self.start_missing_timers(cx);
+        self.resume(cx);
     }
 
-    /// Starts the timers of members that come from the log, or whose removal could not be written.
-    pub(crate) fn start_missing_timers(&self, cx: &mut Context<'_>) {
+    /// Restores what the log does not contain about members that come from it, or whose removal could not be written.
+    pub(crate) fn resume(&mut self, cx: &mut Context<'_>) {
+        self.unacknowledged = self.latest.members.keys().cloned().collect();
         for (member_id, member) in &self.latest.members {
             let ids = || (Arc::clone(&self.id), Arc::clone(member_id));
             let (group, id) = ids();
@@ -156,6 +161,7 @@ impl ConsumerGroup {
             self.write(record);
         }
         cx.timers.cancel_member(&self.id, member_id);
+        self.unacknowledged.remove(member_id);
     }
 
     pub(crate) fn member(&self, member_id: &str) -> Option<(&Arc<str>, &ConsumerGroupMember)> {

@@ -100,17 +100,24 @@ impl ConsumerGroup {
             .latest
             .members
             .get(&member_id)
-            .map(|member| Arc::clone(&member.current));
+            .map(|member| Arc::clone(&member.current))
+            .unwrap_or_default();
         let is_full = is_joining
             || heartbeat.rebalance_timeout_ms >= 0
                 && owned.is_some()
                 && (heartbeat.subscribed_topic_names.is_some() || heartbeat.subscribed_topic_regex.is_some());
+        let has_missed_reply = !is_joining && heartbeat.member_epoch < current.member_epoch;
         let has_resubscribed = self.update_member(&member_id, heartbeat, regex);
         self.renew_session(cx, &member_id);
+        // The member only catches up. After another step, it would be fenced if it missed that reply as well.
+        if has_missed_reply {
+            let reply = self.heartbeat_reply(cx, member_id, &current, true);
+            return Ok(DeferredReply::Ready { request, reply });
+        }
         Ok(DeferredReply::Heartbeat {
             request,
             member_id,
-            current: current.unwrap_or_default(),
+            current,
             report: MemberReport {
                 owned,
                 has_resubscribed,

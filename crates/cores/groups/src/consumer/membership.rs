@@ -53,10 +53,10 @@ impl ConsumerGroup {
             .map_err(Refusal::not_a_member)?;
         let current = &member.current;
         // The reply with the new epoch may have been lost. The member can then have only partitions that it was
-        // assigned.
+        // assigned. If it names none, they are those with which it got the new epoch.
         let missed_answer = || {
             heartbeat.member_epoch == current.previous_member_epoch
-                && owned.is_some_and(|owned| owned.iter().all(|p| current.assigned.contains_key(p)))
+                && owned.is_none_or(|owned| owned.iter().all(|p| current.held_since(p).is_some()))
         };
         match heartbeat.member_epoch.cmp(&current.member_epoch) {
             Ordering::Equal => Ok(Arc::clone(id)),

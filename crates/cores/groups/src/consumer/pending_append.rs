@@ -18,7 +18,7 @@ impl ConsumerGroup {
     pub(crate) fn roll_back(&mut self, cx: &mut Context<'_>) {
         self.latest = self.committed.clone();
         self.may_have_missed_topics = true;
-        self.start_missing_timers(cx);
+        self.resume(cx);
     }
 }
 
