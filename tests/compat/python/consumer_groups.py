@@ -163,6 +163,10 @@ def commits_need_the_members_epoch(target):
     member.leave()
 
 
+def is_interrupted_join(error):
+    return error.code() == KafkaError.REBALANCE_IN_PROGRESS and error.str().startswith("JoinGroup")
+
+
 def check_rolling_migration(target, strategy):
     """Restarts each member with the consumer protocol, and then with the classic one, under load. Kafka rejects the
     migration of groups that use librdkafka's cooperative-sticky assignor, because it stores its own data in the
@@ -188,6 +192,9 @@ def check_rolling_migration(target, strategy):
             balanced(members, [2, 2, 2], 60)
             wanted = after if n == 2 else during
             wait_for(f"the type {wanted.name}", lambda: describe(target, group).type == wanted)
+    # The upgrade of the group interrupts waiting joins, as in Kafka. librdkafka reports this, and joins again.
+    for member in all_members:
+        member.errors = [error for error in member.errors if not is_interrupted_join(error)]
     load.read_once(all_members)
     for member in members:
         member.leave()
