@@ -192,7 +192,7 @@ def check_rolling_migration(target, strategy):
             balanced(members, [2, 2, 2], 60)
             wanted = after if n == 2 else during
             wait_for(f"the type {wanted.name}", lambda: describe(target, group).type == wanted)
-    # The upgrade of the group interrupts waiting joins, as in Kafka. librdkafka reports this, and joins again.
+    # A change of the protocol interrupts waiting joins, as in Kafka. librdkafka reports this, and joins again.
     for member in all_members:
         member.errors = [error for error in member.errors if not is_interrupted_join(error)]
     load.read_once(all_members)

@@ -108,12 +108,13 @@ impl ConsumerGroup {
                 && (heartbeat.subscribed_topic_names.is_some() || heartbeat.subscribed_topic_regex.is_some());
         let has_missed_reply = !is_joining && heartbeat.member_epoch < current.member_epoch;
         let has_resubscribed = self.update_member(&member_id, heartbeat, regex);
-        self.renew_session(cx, &member_id);
-        // The member only catches up. After another step, it would be fenced if it missed that reply as well.
+        // The member only catches up. After another step, it would be fenced if it missed that reply as well. Its session
+        // is not renewed, so a member that receives no replies cannot keep its partitions.
         if has_missed_reply {
             let reply = self.heartbeat_reply(cx, member_id, &current, true);
             return Ok(DeferredReply::Ready { request, reply });
         }
+        self.renew_session(cx, &member_id);
         Ok(DeferredReply::Heartbeat {
             request,
             member_id,

@@ -52,8 +52,8 @@ impl ConsumerGroup {
             .check_member(&heartbeat.member_id, heartbeat.instance_id.as_deref())
             .map_err(Refusal::not_a_member)?;
         let current = &member.current;
-        // The reply with the new epoch may have been lost. The member can then have only partitions that it was
-        // assigned. If it names none, they are those with which it got the new epoch.
+        // The reply with the new epoch may have been lost. The member can then have only partitions that are
+        // still its own. If it omits them, they are unchanged since its last report.
         let missed_answer = || {
             heartbeat.member_epoch == current.previous_member_epoch
                 && owned.is_none_or(|owned| owned.iter().all(|p| current.held_since(p).is_some()))
