@@ -59,9 +59,10 @@ class Balancer:
         return self.driver.shell(field(claim(broker), ".spec.volumeName"), script)
 
     def usage(self, broker):
-        """Returns the used bytes and the size of a volume."""
-        blocks, free, block_size = map(int, self.on_volume(broker, "stat -f -c '%b %a %S' $1").split())
-        return (blocks - free) * block_size, blocks * block_size
+        """Returns the used bytes and the size of a volume. The trash, which keeps moved replicas, does not count."""
+        script = "stat -f -c '%b %a %S' $1; du --summarize --total --block-size=1 $1/broker/trash.deleted | tail -n 1 | cut -f 1"
+        blocks, free, block_size, trash = map(int, self.on_volume(broker, script).split())
+        return (blocks - free) * block_size - trash, blocks * block_size
 
     def wait_until_even(self):
         def is_even():
@@ -102,7 +103,7 @@ class Balancer:
 
     def replicas_leave_a_full_volume(self):
         before, (used, size) = self.replicas_on(0), self.usage(0)
-        self.on_volume(0, f"fallocate -l {size * 85 // 100 - used} $1/ballast")
+        self.on_volume(0, f"fallocate -l {size * 83 // 100 - used} $1/ballast")
         wait_for_event("VolumeCannotGrow", "must support resize")
         wait_for("a volume at 70 %", lambda: is_at_rest() and self.usage(0)[0] <= size * 0.71)
         assert self.usage(0)[0] > size * 0.6 and self.replicas_on(0) <= before, self.usage(0)
