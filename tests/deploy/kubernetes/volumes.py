@@ -155,8 +155,14 @@ class Volumes:
         self.expect_claim_is_kept()
 
     def volume_is_replaced(self):
+        """If the node was the only one of its zone, the replacement waits until the pod may start in another zone."""
         self.driver.provide(self.nodes[1], SIZE)
         strom("topic", "delete", "needed", "--yes")
+        zone = field(claim(self.lost_broker), ".metadata.annotations.strom/zone")
+        if zone and not kubectl("get", "nodes", f"--selector=topology.kubernetes.io/zone={zone}", "-o", "name"):
+            wait_for_event("VolumeNotReplaced", f"zone {zone} has no ready node")
+            self.expect_claim_is_kept()
+            kubectl("annotate", claim(self.lost_broker), "strom/zone-")
         wait_for("a new claim", lambda: field(claim(self.lost_broker), ".metadata.uid") not in ("", self.lost_claim))
         wait_for_event("VolumeReplaced", "copies its replicas to a new volume")
         wait_for_capacity(self.lost_broker, SIZE_MAX)
