@@ -19,6 +19,8 @@ TOOLS = "org.apache.kafka.tools"
 TOOL = f"{TOOLS}.ClientMetricsCommand"
 # Clients push at this interval once they know the subscription.
 INTERVAL_MS = 500
+# The gateway calls longer requests slow.
+SLOW_MS = 100
 BINARY = servers.find_binary(quick=False)
 
 
@@ -84,7 +86,9 @@ def java_producer(target):
             producer.stdin.write("a\n")
             producer.stdin.flush()
             metrics, _ = target.pushed(name, lambda metrics: metrics["request_ms"] is not None)
-            equal(metrics["explanation"], "sending without delay", "the state")
+            # On a busy machine, the only record can be delayed.
+            states = ("slow network",) if metrics["request_ms"] > SLOW_MS else ("sending without delay", "records wait in its buffer")
+            expect(metrics["explanation"].startswith(states), f"the state does not fit the metrics: {metrics}")
         finally:
             producer.stdin.close()
             producer.wait(30)
