@@ -103,8 +103,10 @@ class Balancer:
 
     def replicas_leave_a_full_volume(self):
         before, (used, size) = self.replicas_on(0), self.usage(0)
-        self.on_volume(0, f"fallocate -l {size * 83 // 100 - used} $1/ballast")
+        # The operator reacts from 70 % on. Above 80 %, the balancer could free the volume before the operator has seen it.
+        self.on_volume(0, f"fallocate -l {size * 75 // 100 - used} $1/ballast")
         wait_for_event("VolumeCannotGrow", "must support resize")
+        self.on_volume(0, f"fallocate -l {size * 83 // 100 - used} $1/ballast")
         wait_for("a volume at 70 %", lambda: is_at_rest() and self.usage(0)[0] <= size * 0.71)
         assert self.usage(0)[0] > size * 0.6 and self.replicas_on(0) <= before, self.usage(0)
         self.on_volume(0, "rm $1/ballast")
