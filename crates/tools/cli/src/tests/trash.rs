@@ -7,7 +7,7 @@ use strom_kafka_codec::messages::describe_trash_retention_response::TopicTrashRe
 use strom_kafka_codec::messages::*;
 
 use super::fake_broker::{Answer, Call, FakeBroker, api_versions};
-use super::strom;
+use super::{strom, strom_at_terminal};
 use crate::ExitCode;
 
 fn listing() -> DescribeTrashResponse {
@@ -124,6 +124,49 @@ async fn both_restore_commands_take_the_first_entry_and_name_the_others() {
     ] {
         assert_eq!(strom(&broker.address, line, "").await.code, ExitCode::Failed);
     }
+}
+
+#[tokio::test]
+async fn a_restore_from_the_backup_first_offers_the_offsets_in_the_trash() {
+    const OFFER: &str = "`strom trash restore orders` also returns those of readers";
+    let broker = FakeBroker::start(|call: &Call| match call.key {
+        ApiKey::DescribeTrash => call.reply(&DescribeTrashResponse {
+            backup_lacks_topic: false,
+            ..listing()
+        }),
+        ApiKey::CreateTopics => call.reply(&CreateTopicsResponse {
+            topics: vec![CreatableTopicResult::default()],
+            ..Default::default()
+        }),
+        ApiKey::DescribeHealth => call.reply(&DescribeHealthResponse::default()),
+        ApiKey::Metadata => call.basics(&[]),
+        _ => answer(call),
+    })
+    .await;
+    let declined = strom_at_terminal(&broker.address, "topic restore orders --no-wait", "n\n").await;
+    assert_eq!(declined.code, ExitCode::Failed);
+    assert!(declined.err.contains(OFFER), "{}", declined.err);
+    assert_eq!(broker.count(ApiKey::CreateTopics), 0);
+
+    for (line, is_offered) in [
+        ("topic restore orders --no-wait", true),
+        ("topic restore orders --no-wait --to copy", false),
+        (
+            "topic restore orders --no-wait --time 2026-12-22T14:03:00Z",
+            false,
+        ),
+    ] {
+        let ran = strom(&broker.address, line, "").await;
+        assert!(ran.out.contains("is being restored"), "{}", ran.err);
+        assert_eq!(ran.err.contains(OFFER), is_offered, "{}", ran.err);
+    }
+    let without_backup = FakeBroker::start(|call: &Call| match call.key {
+        ApiKey::Metadata => call.basics(&[]),
+        _ => answer(call),
+    })
+    .await;
+    let ran = strom(&without_backup.address, "topic restore orders --dry-run", "").await;
+    assert!(!ran.err.contains(OFFER), "{}", ran.err);
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ mod registry;
 
 use clap::Args;
 use strom_kafka_codec::messages::create_topics_response::CreatableTopicResult;
+use strom_operations::partition_names::named;
 use strom_types::ErrorCode;
 
 use crate::args::{KeyValue, TimeSpan};
@@ -59,20 +60,26 @@ pub(crate) struct RestoreArgs {
     /// Delete the existing topic first; only for the topic of the schema registry
     #[arg(long, requires = "time", conflicts_with = "to")]
     replace: bool,
-    /// Do not ask for confirmation of --replace
+    /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
 }
 
+impl RestoreArgs {
+    fn target(&self) -> RestoreTarget<'_> {
+        RestoreTarget {
+            topic: &self.topic,
+            to: self.to.as_deref(),
+            configs: &self.configs,
+            allow_missing: self.allow_missing,
+            dry_run: self.dry_run,
+            stall_timeout: (!self.no_wait).then_some(self.stall_timeout.0),
+        }
+    }
+}
+
 pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
-    let target = RestoreTarget {
-        topic: &args.topic,
-        to: args.to.as_deref(),
-        configs: &args.configs,
-        allow_missing: args.allow_missing,
-        dry_run: args.dry_run,
-        stall_timeout: (!args.no_wait).then_some(args.stall_timeout.0),
-    };
+    let target = args.target();
     let name = target.name();
     let source = match args.time {
         Some(time) => format!("{}@{}", args.topic, rfc3339(time.0)),
@@ -81,6 +88,9 @@ pub(super) async fn run(args: &RestoreArgs, client: &Client, output: &mut Output
     let mut configs = vec![(RESTORE_TOPIC, source.as_str())];
     if args.allow_outdated {
         configs.push(("strom.restore.allow.outdated", "true"));
+    }
+    if args.time.is_none() && name == args.topic {
+        offer_trash(args, client, output).await?;
     }
     let created = match args.replace {
         true => Ok(Box::pin(registry::replace(&target, &configs, args.yes, client, output)).await?),
@@ -154,6 +164,33 @@ fn note_unlimited_retention(topic: &CreatableTopicResult, output: &mut Output) {
             topic.name
         ));
     }
+}
+
+/// Only the trash returns the offsets of groups. Consumers start as soon as the topic exists, so this comes first.
+async fn offer_trash(args: &RestoreArgs, client: &Client, output: &mut Output) -> Result<(), Error> {
+    // This is only a hint, and needs another permission.
+    let Ok(listing) = describe_trash(client, Some(&args.topic)).await else {
+        return Ok(());
+    };
+    let groups = listing.entries.iter().take(1).flat_map(|entry| &entry.groups);
+    let groups = groups.filter(|group| group.is_restorable && !group.is_restored);
+    let names = Vec::from_iter(groups.map(|group| group.group.clone()));
+    if names.is_empty()
+        || client.topic(&args.topic).await.is_ok()
+        || backup_lacks_topic(client, &args.topic).await.unwrap_or(false)
+    {
+        return Ok(());
+    }
+    output.note(&format!(
+        "the backup has no offsets of groups. `strom trash restore {}` also returns those of {}",
+        args.topic,
+        named(&names)
+    ));
+    let plan = format!(
+        "to restore from the backup, without these offsets: {}",
+        args.topic
+    );
+    output.confirm_at_terminal(&plan, args.yes || args.dry_run)
 }
 
 /// The topic's entries in the trash, if the backup lacks the topic.
