@@ -269,7 +269,7 @@ fn unreachable(facts: &Facts, error: &str) -> Finding {
             .evidence(sentence(error))
             .advice(
                 "Check that the controllers and the brokers run, and that this node can reach them. A gateway opens its ports \
-                 when it has contact again.",
+                 when it has contact again. Also check the address and the login of this tool.",
             )
             .command("strom cluster doctor");
     }

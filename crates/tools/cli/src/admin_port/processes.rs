@@ -25,6 +25,7 @@ struct Status {
 
 #[derive(Default)]
 pub(crate) struct AdminReports {
+    /// Includes those that have returned their status, but no metrics.
     pub(crate) processes: Vec<ProcessFacts>,
     /// One for each server that could not be read.
     pub(crate) failures: Vec<NodeReply>,
@@ -40,9 +41,12 @@ impl AdminReports {
         servers.addresses = statuses.iter().map(|status| status.address.clone()).collect();
         let metrics = servers.fetch("/metrics", METRICS_BYTES_MAX, limit).await;
         for (status, metrics) in statuses.iter().zip(metrics) {
-            match successful(status).zip(successful(&metrics)) {
-                Some((reply, metrics)) => reports.processes.push(process(status, reply, &metrics.body)),
-                None => reports.failures.push(metrics),
+            // The status alone can explain an outage.
+            let text = successful(&metrics).map(|reply| reply.body.as_str());
+            let facts = successful(status).map(|reply| process(status, reply, text.unwrap_or_default()));
+            reports.processes.extend(facts);
+            if text.is_none() {
+                reports.failures.push(metrics);
             }
         }
         reports

@@ -17,6 +17,7 @@ use crate::profiles::Profile;
 
 /// Servers that are asked at the same time.
 const CONCURRENT_REQUESTS: usize = 16;
+const UNAUTHORIZED: u16 = 401;
 
 /// The admin server of a node on this machine, unless its configuration has another address.
 pub(crate) fn default_admin() -> Address {
@@ -51,6 +52,25 @@ pub(crate) struct NodeReply {
     pub(crate) reply: Result<AdminReply, AdminError>,
     /// The time of the local clock when the reply arrived.
     pub(crate) received: Timestamp,
+}
+
+impl NodeReply {
+    /// Why the request has failed.
+    pub(crate) fn failure(&self) -> String {
+        match &self.reply {
+            Ok(_) if self.needs_token() => "it requires a token (--admin-token-file)".to_owned(),
+            Ok(AdminReply { status, reason, .. }) => {
+                format!("its admin server replied with status {status} {reason}")
+            }
+            Err(error) => format!("its admin server does not reply: {error}"),
+        }
+    }
+
+    pub(crate) fn needs_token(&self) -> bool {
+        self.reply
+            .as_ref()
+            .is_ok_and(|reply| reply.status == UNAUTHORIZED)
+    }
 }
 
 impl AdminArgs {

@@ -165,6 +165,17 @@ async fn health_asks_the_admin_ports_only_if_no_gateway_answers() {
     let cause =
         format!("the node at {admin} is not ready (broker: no lease; gateway: no answer from broker-1:9093)");
     assert!(ran.out.contains(&cause), "{}", ran.out);
+
+    for (token, reason) in [
+        ("wrong\n", "it requires a token"),
+        ("two\nlines\n", "cannot read the admin ports"),
+    ] {
+        fs::write(folder.path().join("token"), token).unwrap();
+        assert_eq!(strom(&broker.address, &line, "").await.code, ExitCode::Ok);
+        let ran = strom(&address, &format!("{line} --timeout 1s"), "").await;
+        assert_eq!(ran.code, ExitCode::Unhealthy);
+        assert!(ran.out.contains(reason), "{}", ran.out);
+    }
 }
 
 #[tokio::test]

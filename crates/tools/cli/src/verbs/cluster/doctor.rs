@@ -247,7 +247,18 @@ pub(crate) async fn examine(
         examiner.observe(),
         Box::pin(AdminReports::fetch(admin, how.limit))
     );
-    observation.facts.admin_ports = reports.processes;
+    let has_failed = |address: &str| {
+        reports
+            .failures
+            .iter()
+            .any(|node| node.address.to_string() == address)
+    };
+    // Without its metrics, a process would seem to be within its limits.
+    let complete = reports
+        .processes
+        .iter()
+        .filter(|process| !has_failed(&process.address));
+    observation.facts.admin_ports = complete.cloned().collect();
     let examination = observation.diagnose();
     if !advertised.servers.is_empty() {
         findings.brokers(&advertised, &how, output).await;

@@ -10,7 +10,7 @@ use strom_operations::examiner::{Examination, Examiner};
 use strom_operations::health::ClusterHealth;
 
 use crate::admin_port::processes::AdminReports;
-use crate::admin_port::servers::{AdminArgs, AdminServers};
+use crate::admin_port::servers::{AdminArgs, AdminServers, NodeReply};
 use crate::args::{ConnectionArgs, TimeSpan};
 use crate::exit::Error;
 use crate::interrupt::Interrupts;
@@ -143,7 +143,7 @@ pub(super) async fn run(
 ) -> Result<(), Error> {
     let mut interrupts = Interrupts::listen()?;
     let examiner = Examiner::new(&connect.client());
-    let admin = args.admin.servers(connect.profile())?;
+    let admin = args.admin.servers(connect.profile());
     let mut shown = None;
     loop {
         let Examination {
@@ -151,7 +151,7 @@ pub(super) async fn run(
             gateways,
             findings,
             ..
-        } = examine(&examiner, &admin).await;
+        } = examine(&examiner, admin.as_ref()).await;
         let report = HealthReport {
             health,
             gateways,
@@ -184,10 +184,20 @@ pub(super) async fn run(
 }
 
 /// A gateway that has lost its cluster closes its Kafka ports, so only its admin port can give the reason.
-async fn examine(examiner: &Examiner, admin: &AdminServers) -> Examination {
+async fn examine(examiner: &Examiner, admin: Result<&AdminServers, &Error>) -> Examination {
     let mut observation = examiner.observe().await;
-    if observation.facts.unreachable.is_some() {
-        observation.facts.admin_ports = AdminReports::fetch(admin, ADMIN_WAIT_MAX).await.processes;
+    let facts = &mut observation.facts;
+    if let Some(error) = &mut facts.unreachable {
+        let failures = match admin {
+            Ok(admin) => {
+                let reports = AdminReports::fetch(admin, ADMIN_WAIT_MAX).await;
+                facts.admin_ports = reports.processes;
+                let describe = |node: &NodeReply| format!("cannot read {}: {}", node.address, node.failure());
+                reports.failures.iter().map(describe).collect()
+            }
+            Err(invalid) => vec![format!("cannot read the admin ports: {invalid}")],
+        };
+        *error = [vec![error.clone()], failures].concat().join("; ");
     }
     observation.diagnose()
 }

@@ -1,13 +1,10 @@
 //! Reports the admin ports that this machine cannot read, and what is unknown without them.
 
 use strom_diagnosis::{Facts, processes, unknown_processes};
-use strom_http_clients::admin::AdminReply;
 use strom_operations::partition_names::named;
 
 use super::{Findings, Verdict};
 use crate::admin_port::servers::NodeReply;
-
-const UNAUTHORIZED: u16 = 401;
 
 const SHOW_TOKEN: &str = "set --admin-token-file to a file with its strom.admin.token";
 const NO_ANSWER: &str =
@@ -16,24 +13,12 @@ const LOOK: &str = "the log of the node has more details";
 
 impl Findings {
     pub(super) fn failed_admin_port(&mut self, node: &NodeReply) {
-        let (verdict, reason, advice) = match &node.reply {
-            Ok(reply) if reply.status == UNAUTHORIZED => (
-                Verdict::Warning,
-                "it requires a token (--admin-token-file)".to_owned(),
-                SHOW_TOKEN,
-            ),
-            Ok(AdminReply { status, reason, .. }) => (
-                Verdict::Failed,
-                format!("its admin server replied with status {status} {reason}"),
-                LOOK,
-            ),
-            Err(error) => (
-                Verdict::Failed,
-                format!("its admin server does not reply: {error}"),
-                NO_ANSWER,
-            ),
+        let (verdict, advice) = match &node.reply {
+            Ok(_) if node.needs_token() => (Verdict::Warning, SHOW_TOKEN),
+            Ok(_) => (Verdict::Failed, LOOK),
+            Err(_) => (Verdict::Failed, NO_ANSWER),
         };
-        let detail = format!("not checked: {reason}");
+        let detail = format!("not checked: {}", node.failure());
         self.add(verdict, "nodes", &node.address.to_string(), detail);
         self.advise(advice);
     }
