@@ -141,7 +141,7 @@ impl InternalTls {
     }
 
     /// Performs a handshake as the client. The server's certificate must contain one of the `expected` identities, if
-    /// there are any. If it does not, the error contains a [`WrongServer`].
+    /// there are any. If it does not, the error is `AddrNotAvailable`, and contains a [`WrongServer`].
     pub(crate) async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         socket: S,
@@ -158,7 +158,7 @@ impl InternalTls {
         let expected = expected.to_vec();
         let error = WrongServer { found, expected };
         self.refusals().record_server(address, &error.to_string());
-        Err(io::Error::other(error))
+        Err(io::Error::new(io::ErrorKind::AddrNotAvailable, error))
     }
 
     /// Performs a handshake as the server. Also returns the identities in the caller's certificate.

@@ -28,7 +28,7 @@ pub struct RefusedConnections {
 #[derive(Debug)]
 struct Doubt {
     at: Mono,
-    /// `None` if the endpoint was silent.
+    /// `None` if no node has replied.
     wrong_node: Option<WrongNode>,
 }
 
@@ -61,7 +61,9 @@ impl RefusedConnections {
             error,
             Some(ErrorKind::TimedOut | ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable)
         );
-        if (is_unreachable || now.since(asked) > PROMPT_MAX) && can_move(endpoint) {
+        // With TLS, another service at the address fails the handshake.
+        let is_other_service = error == Some(ErrorKind::AddrNotAvailable);
+        if (is_unreachable || is_other_service || now.since(asked) > PROMPT_MAX) && can_move(endpoint) {
             let silent = Doubt {
                 at: now,
                 wrong_node: None,
@@ -121,6 +123,13 @@ mod tests {
         connections.misdirected(POD, WrongNode::OtherCluster, at(2));
         assert_eq!(connections.failed(POD, REFUSED, at(61), at(61)), None);
         assert_eq!(connections.failed(POD, REFUSED, at(62), at(62)), Some(at(62)));
+    }
+
+    #[test]
+    fn a_name_that_has_led_to_another_service_proves_nothing() {
+        let mut connections = RefusedConnections::default();
+        connections.failed(POD, Some(ErrorKind::AddrNotAvailable), at(0), at(0));
+        assert_eq!(connections.failed(POD, REFUSED, at(1), at(1)), None);
     }
 
     #[test]
