@@ -134,6 +134,13 @@ impl<'a> Pass<'a> {
         for group in groups(sources, u64::from(self.log.config().segment_bytes)) {
             self.rewrite(group, &mut filter)?;
         }
+        if filter.has_unreadable_batch {
+            tracing::warn!(
+                partition = %self.log.id(),
+                "cannot compact a batch that is damaged or decompresses to more than {} MiB, so it and all later tombstones are kept",
+                MAX_DECOMPRESSED_BYTES >> 20
+            );
+        }
         let cleaned = CleanerCheckpoint {
             end,
             tombstones_until_ms: filter.tombstones_until_ms,
