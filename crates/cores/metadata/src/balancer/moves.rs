@@ -285,7 +285,8 @@ impl Moves {
         {
             for id in copies(state) {
                 let here = reports.replica_size(id, key).unwrap_or(0);
-                let size = reports.known_size(key, state).unwrap_or(0);
+                let assumed = self.started.get(&key).map_or(0, |own| own.bytes);
+                let size = reports.known_size(key, state).unwrap_or(assumed);
                 transfers.add(state.leader, id, size.saturating_sub(here));
                 copied = copied.saturating_add(here);
             }
