@@ -109,7 +109,7 @@ impl ConsumerGroup {
         let has_missed_reply = !is_joining && heartbeat.member_epoch < current.member_epoch;
         let has_resubscribed = self.update_member(&member_id, heartbeat, regex);
         // The member only catches up. After another step, it would be fenced if it missed that reply as well. Its session
-        // is not renewed, so a member that receives no replies cannot keep its partitions.
+        // is not renewed, so a member that never receives its new epoch cannot keep its partitions.
         if has_missed_reply {
             let reply = self.heartbeat_reply(cx, member_id, &current, true);
             return Ok(DeferredReply::Ready { request, reply });

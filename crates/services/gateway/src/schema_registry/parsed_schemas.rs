@@ -12,7 +12,7 @@ const SHARE_OF_GENERATION: usize = 8;
 /// The memory of the smallest schema.
 const ENTRY_BYTES: usize = 2000;
 
-/// A schema is dropped if it has not been used while a generation filled up.
+/// A schema is dropped if it has not been used while the current generation had room for it.
 pub(crate) struct ParsedSchemas {
     memory: MemoryBudget,
     generations: Mutex<Generations>,
