@@ -128,6 +128,8 @@ pub struct DirectoryFacts {
     pub space: Option<(u64, u64)>,
     /// The broker rejects writes if no more than these bytes are free. Only needed if it does not report that itself.
     pub reserve: u64,
+    /// It takes no new replicas, as during a drain.
+    pub is_cordoned: bool,
 }
 
 /// Whether less than 15% of a file system is free, as in the alert StromDiskNearlyFull.

@@ -100,7 +100,7 @@ fn diverged(mirror: &MirrorFacts) -> Option<Finding> {
                 "The source cluster does not get the new records of {}.",
                 listed(&mirror.diverged_topics)
             ))
-            .advice("Move all producers and consumers that still use the source cluster. Then strom mirror append-late appends the records that only the source cluster has.")
+            .advice("The command shows the cause for each partition. If clients still use the source cluster, move them. Then strom mirror append-late appends the records that only the source cluster has.")
     })
 }
 

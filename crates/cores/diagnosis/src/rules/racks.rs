@@ -1,24 +1,37 @@
 //! Brokers without a rack, and partitions whose replicas could be in more racks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strom_types::TopicPartition;
 
 use super::gateways::reports;
 use crate::facts::{Facts, Placement};
 use crate::finding::FindingKind::UnevenRacks;
-use crate::finding::Severity::Warning;
+use crate::finding::Severity::{Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::text::{listed, listed_partitions};
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
-    let of_running = facts.racks.iter().filter(|(id, _)| facts.is_up(**id));
-    let racks = BTreeSet::from_iter(of_running.map(|(_, rack)| rack)).len();
+    let usable = facts.racks.iter().filter(|(id, _)| takes_replicas(facts, **id));
+    let racks = BTreeSet::from_iter(usable.map(|(_, rack)| rack)).len();
     if racks > 0 || reports(facts).any(|(_, status)| status.reads_from_own_rack) {
         findings.extend(brokers_without_rack(facts));
     }
     if racks > 1 {
         findings.extend(crowded_partitions(facts, racks));
+    }
+}
+
+/// A broker that is down counts while it has replicas, so that a restart changes no finding.
+fn takes_replicas(facts: &Facts, id: i32) -> bool {
+    match facts.brokers.get(&id).filter(|broker| broker.is_up) {
+        Some(broker) => {
+            broker.directories.is_empty() || broker.directories.iter().any(|dir| !dir.is_cordoned)
+        }
+        None => {
+            let mut placements = facts.placement.values().flat_map(BTreeMap::values);
+            placements.any(|placement| placement.replicas.contains(&id))
+        }
     }
 }
 
@@ -36,7 +49,7 @@ fn brokers_without_rack(facts: &Facts) -> Option<Finding> {
     })
 }
 
-/// `racks` is the number of racks with a running broker.
+/// `racks` is the number of racks that take replicas.
 fn crowded_partitions(facts: &Facts, racks: usize) -> Option<Finding> {
     let is_crowded = |placement: &Placement| {
         let used: Option<BTreeSet<_>> = placement.replicas.iter().map(|id| facts.racks.get(id)).collect();
@@ -51,7 +64,9 @@ fn crowded_partitions(facts: &Facts, racks: usize) -> Option<Finding> {
     keys.retain(|key| !facts.moves.contains_key(key));
     (!keys.is_empty()).then(|| {
         let cause = "Partitions have several replicas in one rack, and none in another";
-        Finding::new(Warning, UnevenRacks, Subject::Cluster, cause)
+        // The running moves may be a part of the remedy.
+        let severity = if facts.moves.is_empty() { Warning } else { Notice };
+        Finding::new(severity, UnevenRacks, Subject::Cluster, cause)
             .evidence(format!("This concerns {}.", listed_partitions(&keys)))
             .evidence("The outage of that rack can stop their writes.")
             .advice("Spread their replicas over the racks.")

@@ -49,9 +49,7 @@ fn safe_mode(facts: &Facts, safe_mode: v1::SafeMode) -> Finding {
     let began = match safe_mode.cause() {
         Cause::LostMetadata => return lost_metadata(safe_mode),
         Cause::NewerManifest => return newer_manifest(),
-        Cause::NewerBackup => {
-            "The backup is newer than the cluster's disks, so they come from snapshots, or another cluster has used this id."
-        }
+        Cause::NewerBackup => return newer_backup(),
         Cause::Operator => "An operator has switched it on.",
         Cause::Recovery => {
             "The controllers were recovered, and may have lost changes of topics and their configs."
@@ -63,6 +61,17 @@ fn safe_mode(facts: &Facts, safe_mode: v1::SafeMode) -> Finding {
         .symptom("Retention, compaction and the balancer are paused, so disks can fill up.")
         .advice("Check the topics and their retention. Then end safe mode, which first shows what expires.")
         .command("strom cluster safe-mode off")
+}
+
+fn newer_backup() -> Finding {
+    let cause = "The backup is newer than the cluster's disks";
+    Finding::new(Warning, SafeMode, Subject::Cluster, cause)
+        .evidence("The disks come from snapshots, or another cluster has used this id.")
+        .symptom("The cluster is in safe mode, and takes no restore points. Ending safe mode does not resume them.")
+        .advice(
+            "Bring back the newest disks, or restore a new cluster from the backup. To keep this cluster without the newer \
+             records, change the prefix in strom.object.store.url, and end safe mode. That is not possible with tiered topics.",
+        )
 }
 
 fn newer_manifest() -> Finding {

@@ -45,7 +45,10 @@ const PROBLEMS: [(Kind, &str, &str); 6] = [
     (
         Kind::UnverifiedClaim,
         "Gateways accept tokens that may be meant for other services",
-        "Set sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience, and restart the gateways.",
+        "Set sasl.oauthbearer.expected.issuer, and restart the gateways. If no audience is expected, setting one refuses all \
+         current tokens. So set sasl.oauthbearer.allow.unverified.audience=true, let the provider add an audience, and then \
+         set sasl.oauthbearer.expected.audience. Between these steps, tokens for any service are accepted, and this finding \
+         is gone.",
     ),
     (
         Kind::IgnoredClass,

@@ -30,10 +30,10 @@ pub(super) fn reports(facts: &Facts) -> impl Iterator<Item = (&NodeDescription, 
 pub(super) fn links_to(facts: &Facts, is_peer: impl Fn(&LinkPeer) -> bool) -> Vec<Option<&LinkProblem>> {
     let settled = reports(facts).filter(|(_, status)| status.uptime_ms >= NOTICED_MS);
     let links = settled.filter_map(|(_, status)| {
-        let mut problems = status.link_problems.iter();
-        let problem = problems.find(|problem| problem.peer.as_ref().is_some_and(&is_peer));
-        (problem.is_some() || status.link_problems.len() < LINK_PROBLEMS_MAX)
-            .then_some(problem.filter(|problem| problem.state() != LinkState::Flapping))
+        let problems = status.link_problems.iter();
+        let mut of_peer = problems.filter(|problem| problem.peer.as_ref().is_some_and(&is_peer));
+        let problem = of_peer.find(|problem| problem.state() != LinkState::Flapping);
+        (problem.is_some() || status.link_problems.len() < LINK_PROBLEMS_MAX).then_some(problem)
     });
     links.collect()
 }

@@ -1,12 +1,12 @@
 //! Nodes that may have ended or may be cut off, and the order of their findings.
 
-use strom_proto::v1::link_problem::State::{Silent, Slow};
+use strom_proto::v1::link_problem::State::{Flapping, Silent, Slow};
 use strom_proto::v1::node_description::State::{Crashed, Stopped};
 use strom_proto::v1::{CertificateExpiry, ClientProblem, client_problem};
 
 use super::network::{CONTROLLER, REFUSED, assert_finding, cluster, end_reports, report};
 use super::{GATEWAY, causes, status};
-use crate::{DirectoryFacts, Facts, QuorumFacts};
+use crate::{DirectoryFacts, Facts, FindingKind, QuorumFacts, diagnose};
 
 const UNDECIDED: &str = "Failure: Broker 1 has crashed or was killed, or is cut off from the network";
 
@@ -58,6 +58,17 @@ fn a_broker_that_answers_pings_has_not_crashed() {
     facts.nodes.nodes[1].reported_ms_ago = 12_000;
     report(&mut facts, &[0, 2], &[1], Silent, REFUSED);
     assert_finding(&facts, UNDECIDED, &[]);
+}
+
+#[test]
+fn a_flapping_link_to_a_broker_does_not_hide_a_controller_that_is_down() {
+    let mut facts = cluster(3);
+    report(&mut facts, &[0, 2, 3], &[1], Flapping, "");
+    report(&mut facts, &[0, 1, 2, 3], &[CONTROLLER], Silent, REFUSED);
+    (facts.quorum, facts.nodes.observed_ms) = (quorum(&[9000]), 600_000);
+    facts.has_pings = true;
+    let kinds = Vec::from_iter(diagnose(&facts).into_iter().map(|finding| finding.kind));
+    assert!(kinds.contains(&FindingKind::ControllerDown), "{kinds:?}");
 }
 
 #[test]

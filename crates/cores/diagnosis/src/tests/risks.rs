@@ -1,7 +1,8 @@
 //! Risks that brokers report.
 
-use strom_proto::v1::NodeProblem;
 use strom_proto::v1::node_problem::Kind;
+use strom_proto::v1::safe_mode::Cause;
+use strom_proto::v1::{NodeProblem, SafeMode};
 
 use super::{healthy, status};
 use crate::{Facts, FindingKind, MirrorFacts, diagnose};
@@ -90,4 +91,24 @@ fn a_mirror_has_not_copied_since_it_last_had_all_records() {
         ..MirrorFacts::default()
     });
     assert_eq!(diagnose(&facts)[0].age_ms, Some(12_000));
+}
+
+#[test]
+fn the_end_of_safe_mode_is_not_offered_while_newer_data_exists() {
+    for (cause, is_offered) in [
+        (Cause::Operator, true),
+        (Cause::Recovery, true),
+        (Cause::Restore, true),
+        (Cause::LostMetadata, false),
+        (Cause::NewerBackup, false),
+        (Cause::NewerManifest, false),
+    ] {
+        let mut facts = healthy();
+        facts.nodes.safe_mode = Some(SafeMode {
+            cause: cause.into(),
+            ..SafeMode::default()
+        });
+        let finding = format!("{:?}", diagnose(&facts)[0]);
+        assert_eq!(finding.contains("safe-mode off"), is_offered, "{finding}");
+    }
 }

@@ -7,8 +7,9 @@ use strom_types::TopicPartition;
 
 use super::{GATEWAY, causes, healthy, status};
 use crate::{
-    AddressFault, BrokerInventory, Facts, FeatureFacts, HangingTransaction, Inventory, MoveFacts,
-    OpenTransaction, Placement, QuorumFacts, RegistryFacts, ReplicationSettings, diagnose,
+    AddressFault, BrokerInventory, DirectoryFacts, Facts, FeatureFacts, FindingKind, HangingTransaction,
+    Inventory, MoveFacts, OpenTransaction, Placement, QuorumFacts, RegistryFacts, ReplicationSettings,
+    Severity, diagnose,
 };
 
 fn inventory(facts: &mut Facts) -> &mut Inventory {
@@ -167,6 +168,34 @@ fn replicas_may_share_a_rack_only_if_no_other_is_left() {
     assert_eq!(findings.len(), 1);
     assert_eq!(findings[0].evidence[0], "This concerns crowded-0.");
     assert!(!findings[0].makes_unhealthy && !findings[0].fails_doctor);
+}
+
+#[test]
+fn only_a_drain_takes_a_rack_out_of_use() {
+    let crowded = |facts: &Facts| {
+        let mut findings = diagnose(facts).into_iter();
+        let finding = findings.find(|finding| finding.kind == FindingKind::UnevenRacks);
+        finding.map(|finding| finding.severity)
+    };
+    let mut facts = healthy();
+    facts.racks = racks(&["a", "a", "b"]);
+    add_topic(&mut facts, "spread", 3, 2);
+    add_topic(&mut facts, "crowded", 2, 1);
+    facts.brokers.get_mut(&2).unwrap().is_up = false;
+    assert_eq!(crowded(&facts), Some(Severity::Warning));
+    let moving = MoveFacts {
+        replicas: 3,
+        copying: vec![2],
+    };
+    facts.moves.insert(TopicPartition::new("spread", 0), moving);
+    assert_eq!(crowded(&facts), Some(Severity::Notice));
+    let drained = facts.brokers.get_mut(&2).unwrap();
+    drained.is_up = true;
+    drained.directories.push(DirectoryFacts {
+        is_cordoned: true,
+        ..DirectoryFacts::default()
+    });
+    assert_eq!(crowded(&facts), None);
 }
 
 #[test]

@@ -114,6 +114,7 @@ fn directory(dir: &DescribeLogDirsResult) -> DirectoryFacts {
             .ok()
             .zip(u64::try_from(dir.total_bytes).ok()),
         reserve: 0,
+        is_cordoned: dir.is_cordoned,
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) const PENDING_DELETION: (&str, &str) = (
     "deletions wait for a restore point",
     "A topic is deleted as soon as its open transactions have ended and a restore point has its records. DeleteRecords \
      waits for up to 25 s, and then deletes only what the backup has. After such a timeout, repeat it with the same \
-     offsets.",
+     offsets. Do not use -1, which would also delete newer records.",
 );
 
 /// Whether a consumer with this error cannot be a member of its group.
