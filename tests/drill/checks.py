@@ -107,7 +107,8 @@ class Drill:
             finding = self._wait_until_named(remaining, after(self._limit_s(remaining)))[-1]
             incident.repair.follow(self.bed, finding)
             incident.recovery()
-        for incident in incidents:
+        # `_wait_until_over` checks that the others have become events.
+        for incident in (one for one in incidents if not one.becomes_event):
             for read in (self.bed.findings, self.bed.shown_findings):
                 what = "the event is forgotten" if incident.is_event else "the finding stays after the repair"
                 wait(what, read, lambda findings: any(map(incident.is_named_by, findings)) == incident.is_event, after(GONE_S))

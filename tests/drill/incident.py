@@ -70,6 +70,8 @@ class Incident:
     related: tuple[str, ...] = ()
     # The finding stays after the repair.
     is_event: bool = False
+    # After the repair, the finding becomes an event, whose duration depends on earlier incidents.
+    becomes_event: bool = False
     named_s: int = 30
 
     def is_named_by(self, finding):

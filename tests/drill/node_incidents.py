@@ -114,7 +114,7 @@ def restarting_broker(bed):
 
     with bed.clients.start(crash) as killer:
         repair = Action("whether it was killed", killer.stop)
-        yield Incident("restart-loop", "Broker 2 ", repair, bed.wait_until_works, broker(SMALL_DISK))
+        yield Incident("restart-loop", "Broker 2 ", repair, bed.wait_until_works, broker(SMALL_DISK), becomes_event=True)
 
 
 @incident
