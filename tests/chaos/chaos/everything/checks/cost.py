@@ -37,8 +37,8 @@ class Work:
     copies: float = 0
     copied_bytes: float = 0
     cleanups: float = 0
-    # Increments from before. The cleanup reads each once, and an open transaction can have kept them for a long time.
-    earlier_increments: int = 0
+    # For increments from before, which an open transaction can have kept for long. The cleanup reads and deletes each once.
+    backlog_requests: int = 0
 
 
 @dataclasses.dataclass
@@ -58,7 +58,7 @@ def check_usage(work: Work, usage: Usage) -> Iterator[Anomaly]:
     limits = {
         "uploaded": (usage.uploaded_bytes, stored_bytes + 400 * objects + 64 * KIB),
         "downloaded": (usage.downloaded_bytes, 2 * (stored_bytes + work.delivered_bytes) + MIB * (1 + work.cleanups)),
-        "requests": (usage.requests, 4 * work.segments + 3 * objects + 50 * work.cleanups + work.earlier_increments + 200),
+        "requests": (usage.requests, 4 * work.segments + 3 * objects + 50 * work.cleanups + work.backlog_requests + 200),
         "read": (usage.read_bytes, read_bytes + MIB * (2 + work.seconds / 4)),
     }
     for kind, (used, limit) in limits.items():
@@ -96,7 +96,7 @@ class Cost(Check):
 
     def steady_ends(self) -> None:
         run, used, work = self.run, self.counters() - self.before, self.work(self.began)
-        work.earlier_increments = min(self.earlier_increments, used["requests.GET increments"])
+        work.backlog_requests = sum(min(self.earlier_increments, used[f"requests.{verb} increments"]) for verb in ("GET", "DELETE"))
         # A manifest lists all segments, and is written after each one. With tiny segments, it is larger than they are.
         usage = Usage(used["bytes_in"] - used["bytes_in.manifests"], used["bytes_out"], used["requests"], used["read"])
         run.log(f"{usage} for {work}")
