@@ -130,7 +130,9 @@ class Drill:
             working = threads.submit(work, self.bed)
             while not working.done():
                 (code, findings), (doctor_code, of_doctor) = self.bed.health(), self.bed.doctor()
-                warnings = self._new_warnings(findings + self.bed.shown_findings()) + of_doctor
+                # An old event may have become a current problem again.
+                current = [one for one in findings if one["severity"] != "notice" and not (is_noise(one) or one.get("is_event"))]
+                warnings = (self._new_warnings(findings + self.bed.shown_findings()) or current) + of_doctor
                 assert not warnings, json.dumps(warnings, indent=1)
                 assert {code, doctor_code} <= set(exit_codes), f"cluster health exits with {code}, and the doctor with {doctor_code}: {findings}"
                 checks += 1
