@@ -13,6 +13,8 @@ use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
 use crate::text::{duration, sentence};
 
+const PAUSED: &str = "Retention, compaction and the balancer are paused, so disks can fill up.";
+
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     findings.extend(facts.nodes.safe_mode.map(|mode| safe_mode(facts, mode)));
     findings.extend(facts.nodes.clock_jump.and_then(|jump| clock_jump(facts, jump)));
@@ -58,7 +60,7 @@ fn safe_mode(facts: &Facts, safe_mode: v1::SafeMode) -> Finding {
     };
     Finding::new(Warning, SafeMode, Subject::Cluster, "The cluster is in safe mode")
         .evidence(began)
-        .symptom("Retention, compaction and the balancer are paused, so disks can fill up.")
+        .symptom(PAUSED)
         .advice("Check the topics and their retention. Then end safe mode, which first shows what expires.")
         .command("strom cluster safe-mode off")
 }
@@ -68,6 +70,7 @@ fn newer_backup() -> Finding {
     Finding::new(Warning, SafeMode, Subject::Cluster, cause)
         .evidence("The disks come from snapshots, or another cluster has used this id.")
         .symptom("The cluster is in safe mode, and takes no restore points. Ending safe mode does not resume them.")
+        .symptom(PAUSED)
         .advice(
             "Bring back the newest disks, or restore a new cluster from the backup. To keep this cluster without the newer \
              records, change the prefix in strom.object.store.url, and end safe mode. That is not possible with tiered topics.",

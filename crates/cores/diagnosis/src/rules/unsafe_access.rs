@@ -46,9 +46,9 @@ const PROBLEMS: [(Kind, &str, &str); 6] = [
         Kind::UnverifiedClaim,
         "Gateways accept tokens that may be meant for other services",
         "Set sasl.oauthbearer.expected.issuer, and restart the gateways. If no audience is expected, setting one refuses all \
-         current tokens. So set sasl.oauthbearer.allow.unverified.audience=true, let the provider add an audience, and then \
-         set sasl.oauthbearer.expected.audience. Between these steps, tokens for any service are accepted, and this finding \
-         is gone.",
+         current tokens. So first restart the gateways with sasl.oauthbearer.allow.unverified.audience=true, and let the \
+         provider add an audience. When the older tokens have expired, restart them with \
+         sasl.oauthbearer.expected.audience. In between, tokens for any service are accepted, and this finding is gone.",
     ),
     (
         Kind::IgnoredClass,

@@ -74,6 +74,13 @@ fn answer(call: &Call) -> Answer {
     }
 }
 
+fn answer_after_deletion(call: &Call) -> Answer {
+    match call.key {
+        ApiKey::Metadata => call.basics(&[]),
+        _ => answer(call),
+    }
+}
+
 #[tokio::test]
 async fn a_refused_restore_calls_the_trash_empty_only_if_all_brokers_answer() {
     for (stopped, hint) in [
@@ -139,8 +146,7 @@ async fn a_restore_from_the_backup_first_offers_the_offsets_in_the_trash() {
             ..Default::default()
         }),
         ApiKey::DescribeHealth => call.reply(&DescribeHealthResponse::default()),
-        ApiKey::Metadata => call.basics(&[]),
-        _ => answer(call),
+        _ => answer_after_deletion(call),
     })
     .await;
     let declined = strom_at_terminal(&broker.address, "topic restore orders --no-wait", "n\n").await;
@@ -160,11 +166,24 @@ async fn a_restore_from_the_backup_first_offers_the_offsets_in_the_trash() {
         assert!(ran.out.contains("is being restored"), "{}", ran.err);
         assert_eq!(ran.err.contains(OFFER), is_offered, "{}", ran.err);
     }
-    let without_backup = FakeBroker::start(|call: &Call| match call.key {
-        ApiKey::Metadata => call.basics(&[]),
-        _ => answer(call),
+    let without_coordinator = FakeBroker::start(|call: &Call| match call.key {
+        ApiKey::DescribeTrash => {
+            let mut listing = listing();
+            listing.entries[0].groups.clear();
+            (listing.backup_lacks_topic, listing.lacks_groups) = (false, true);
+            call.reply(&listing)
+        }
+        _ => answer_after_deletion(call),
     })
     .await;
+    let declined = strom_at_terminal(&without_coordinator.address, "topic restore orders", "n\n").await;
+    assert!(
+        declined.err.contains("coordinator is not available"),
+        "{}",
+        declined.err
+    );
+
+    let without_backup = FakeBroker::start(answer_after_deletion).await;
     let ran = strom(&without_backup.address, "topic restore orders --dry-run", "").await;
     assert!(!ran.err.contains(OFFER), "{}", ran.err);
 }

@@ -172,9 +172,19 @@ async fn offer_trash(args: &RestoreArgs, client: &Client, output: &mut Output) -
     let Ok(listing) = describe_trash(client, Some(&args.topic)).await else {
         return Ok(());
     };
-    let groups = listing.entries.iter().take(1).flat_map(|entry| &entry.groups);
-    let groups = groups.filter(|group| group.is_restorable && !group.is_restored);
-    let names = Vec::from_iter(groups.map(|group| group.group.clone()));
+    let Some(entry) = listing.entries.first().filter(|entry| entry.reason == "deleted") else {
+        return Ok(());
+    };
+    let groups = entry
+        .groups
+        .iter()
+        .filter(|group| group.is_restorable && !group.is_restored);
+    let mut names = Vec::from_iter(groups.map(|group| group.group.clone()));
+    names.extend(
+        listing
+            .lacks_groups
+            .then(|| "any groups whose coordinator is not available".to_owned()),
+    );
     if names.is_empty()
         || client.topic(&args.topic).await.is_ok()
         || backup_lacks_topic(client, &args.topic).await.unwrap_or(false)
