@@ -37,6 +37,7 @@ pub struct GroupSample {
     pub members: u32,
     /// Changes with each rebalance.
     pub epoch: i32,
+    pub last_commit_ms_ago: Option<u64>,
     pub partitions: Vec<PartitionSample>,
     /// The latest is last. Those of earlier samples may be repeated.
     pub departures: Vec<DepartureSample>,
@@ -106,6 +107,7 @@ struct GroupRecord {
     members: u32,
     epoch: i32,
     last_with_members: Option<Mono>,
+    last_commit_ms_ago: Option<u64>,
     /// With the number of members before each.
     rebalances: VecDeque<(Mono, u32)>,
     rebalancing_since: Option<Mono>,
@@ -184,6 +186,7 @@ impl GroupRecord {
         let has_started = self.members == 0 && (sample.members > 0 || has_departure);
         (self.is_share_group, self.members, self.epoch) =
             (sample.is_share_group, sample.members, sample.epoch);
+        self.last_commit_ms_ago = sample.last_commit_ms_ago;
         let mut earlier = std::mem::take(&mut self.partitions);
         for one in sample.partitions {
             let known = earlier
@@ -246,6 +249,7 @@ impl GroupRecord {
                 .last_with_members
                 .filter(|_| self.members == 0)
                 .map(|at| now.ms_since(at)),
+            last_commit_ms_ago: self.last_commit_ms_ago,
             rebalances: u32::try_from(self.rebalances.len()).unwrap_or(u32::MAX),
             member_change: self.members.abs_diff(members_before),
             partitions: partitions

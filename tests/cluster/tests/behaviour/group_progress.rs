@@ -113,6 +113,12 @@ async fn a_coordinator_reports_ended_runs_unassigned_partitions_and_skipped_reco
     cluster.restart_all().await;
     let event = skip_event(&cluster).await;
     assert_eq!((event.group.as_str(), event.partitions[&0]), ("shop", 3));
+    wait_for(
+        &cluster,
+        "the last commit is older than the coordinator",
+        |group| group.last_commit_ms_ago > Some(group.observed_ms),
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -173,15 +173,22 @@ fn rebalancing(group: &GroupFacts, severity: Severity) -> Option<Finding> {
 /// A job that has finished with a topic is no problem.
 fn stopped(group: &GroupFacts) -> Option<Finding> {
     let (name, (written, _)) = (&group.progress.group_id, rates(group.partitions()));
-    let since = group
-        .progress
-        .empty_ms
-        .map(|ms| format!("Its last member left {} ago.", duration(ms)));
+    let (age_ms, since) = match (group.progress.empty_ms, group.progress.last_commit_ms_ago) {
+        (Some(ms), _) => (ms, format!("Its last member left {} ago.", duration(ms))),
+        // A consumer that is stuck may keep committing the same offset.
+        (None, Some(ms)) => (
+            ms.max(longest_wait_ms(group)),
+            format!("It has no members, and its last commit was {} ago.", duration(ms)),
+        ),
+        (None, None) => (
+            longest_wait_ms(group),
+            "It has no members, and commits no offsets.".to_owned(),
+        ),
+    };
     let mut finding = finding(group, Notice, StoppedGroup, format!("Group {name} has no consumers, and its lag grows"))
-        .evidence(since.unwrap_or_else(|| "It has no members, and commits no offsets.".to_owned()))
+        .evidence(since)
         .symptom(format!("{} Records are written at {}.", lag(group), rate(written)))
         .advice("Start its consumers. They continue at the committed offsets. Delete the group if it is no longer used.");
-    let age_ms = group.progress.empty_ms.unwrap_or_else(|| longest_wait_ms(group));
     finding.evidence.extend(departures(group, age_ms).take(1));
     (written > 0.0 && group.lag() > 0).then(|| finding.since(age_ms))
 }

@@ -310,6 +310,19 @@ fn a_stopped_group_is_a_notice_until_it_loses_records() {
 }
 
 #[test]
+fn a_stopped_group_keeps_its_age_when_its_coordinator_changes() {
+    for (commit_ms, age_ms) in [(3_600_000, 3_600_000), (1_000, 4_000)] {
+        let facts = reading(|group, first| {
+            (group.progress.members, group.progress.observed_ms, group.owners) = (0, 4_000, None);
+            group.progress.last_commit_ms_ago = Some(commit_ms);
+            group.progress.partitions.clear();
+            first.usual_stall_ms = None;
+        });
+        assert_eq!(diagnose(&facts)[0].age_ms, Some(age_ms));
+    }
+}
+
+#[test]
 fn rebalances_are_a_warning_only_if_the_group_suffers_and_does_not_grow() {
     let rebalances = |member_change, change: fn(&mut PartitionProgress)| {
         causes(&reading(|group, first| {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use strom_types::{Offset, TopicIdPartition};
+use strom_types::{Offset, TopicIdPartition, WallMs};
 
 use super::Coordinator;
 use crate::classic::{decode_partitions, decode_topics};
@@ -52,6 +52,7 @@ pub struct GroupSnapshot {
     pub progress: GroupProgress,
     /// The latest is last.
     pub departures: Vec<Arc<Departure>>,
+    pub last_commit: Option<WallMs>,
     subscriptions: Option<SubscribedTopics>,
     assignments: Option<(Vec<Bytes>, Topics)>,
 }
@@ -140,6 +141,11 @@ impl Coordinator {
         let snapshots = self.living_groups().map(|group| GroupSnapshot {
             progress: self.progress_of(group),
             departures: departures.remove(&*group.id).unwrap_or_default(),
+            last_commit: group
+                .offsets
+                .iter()
+                .map(|(.., value)| value.commit_timestamp)
+                .max(),
             subscriptions: match &group.kind {
                 GroupKind::Classic(classic) => classic.encoded_subscriptions().map(SubscribedTopics::Encoded),
                 _ => group.subscribed_topics().map(SubscribedTopics::Names),

@@ -15,7 +15,7 @@ use strom_proto::v1;
 use strom_proto::v1::broker_group_progress_server::BrokerGroupProgress;
 use strom_proto::v1::member_departure::Cause;
 use strom_tasks::Shutdown;
-use strom_types::{Mono, Offset, TopicIdPartition, TopicPartition};
+use strom_types::{Mono, Offset, TopicIdPartition, TopicPartition, WallMs};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tonic::{Request, Response, Status};
@@ -87,7 +87,8 @@ impl GroupSampler {
                 TopicConfig::resolve(&ConfigMap::default(), layers)
             });
             let history = sampler.history.lock();
-            let sample = |group: &SampledGroup<'_>| group.sample(&image, &defaults, &history, now);
+            let wall = sampler.broker.clock().wall();
+            let sample = |group: &SampledGroup<'_>| group.sample(&image, &defaults, &history, now, wall);
             let samples = Vec::from_iter(groups.iter().map(sample));
             let partitions = samples.iter().flat_map(|sample| &sample.partitions);
             let keys = BTreeSet::from_iter(partitions.map(|partition| partition.key.clone()));
@@ -193,6 +194,7 @@ impl<'a> SampledGroup<'a> {
         defaults: &TopicConfig,
         history: &GroupHistory,
         now: Mono,
+        wall: WallMs,
     ) -> GroupSample {
         let (progress, assigned) = (&self.group.progress, self.group.assigned_partitions());
         let subscribed = self.subscribed.as_ref().filter(|_| progress.members > 0);
@@ -221,11 +223,13 @@ impl<'a> SampledGroup<'a> {
         }
         let recorded = history.last_departure(&progress.group_id);
         let departures = recent_departures(&self.group, now).filter(|one| Some(one.at) > recorded);
+        let commit_age = self.group.last_commit.map(|at| wall.since(at));
         GroupSample {
             id: progress.group_id.clone(),
             is_share_group: progress.is_share_group,
             members: u32::try_from(progress.members).unwrap_or(u32::MAX),
             epoch: progress.epoch,
+            last_commit_ms_ago: commit_age.and_then(|age| age.as_millis().try_into().ok()),
             partitions,
             departures: departures.map(|one| departure_of(image, one)).collect(),
         }

@@ -80,9 +80,8 @@ pub(super) async fn sample(
             id: id.into(),
             is_share_group: group.group.group_type() == SHARE,
             members: u32::from(group.group.has_members().unwrap_or(true)),
-            epoch: 0,
             partitions: partitions.collect(),
-            departures: Vec::new(),
+            ..GroupSample::default()
         }
     });
     history.record(now, samples.collect());
