@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strom_types::TopicPartition;
 
 use super::gateways::reports;
-use crate::facts::{Facts, Placement};
+use crate::facts::{DirectoryFacts, Facts, Placement};
 use crate::finding::FindingKind::UnevenRacks;
 use crate::finding::Severity::{Notice, Warning};
 use crate::finding::{Finding, Subject};
@@ -26,7 +26,8 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
 fn takes_replicas(facts: &Facts, id: i32) -> bool {
     match facts.brokers.get(&id).filter(|broker| broker.is_up) {
         Some(broker) => {
-            broker.directories.is_empty() || broker.directories.iter().any(|dir| !dir.is_cordoned)
+            let is_usable = |dir: &DirectoryFacts| dir.error.is_none() && !dir.is_cordoned;
+            broker.directories.is_empty() || broker.directories.iter().any(is_usable)
         }
         None => {
             let mut placements = facts.placement.values().flat_map(BTreeMap::values);

@@ -25,10 +25,11 @@ pub(super) fn restart_loop(
     // The first run may have been long. Those after it show whether the node was restarted on purpose.
     let later = runs.iter().skip(1).rev();
     let short = Vec::from_iter(later.take_while(|run| run.has_crashed || run.uptime_ms < RESTART_MS_MAX));
+    let is_planned = node.state() == State::Stopped && status.uptime_ms >= RESTART_MS_MAX;
     let longest_ms = short.iter().map(|run| run.uptime_ms).max()?;
     let is_stable = status.uptime_ms > STABLE_MS_MIN.max(longest_ms.saturating_mul(2));
     let restarts = short.len() + 1;
-    if restarts < RESTARTS_MIN || is_stable {
+    if restarts < RESTARTS_MIN || is_stable || is_planned {
         return None;
     }
     let (severity, now) = match node.state() {

@@ -73,7 +73,8 @@ fn newer_backup() -> Finding {
         .symptom(PAUSED)
         .advice(
             "Bring back the newest disks, or restore a new cluster from the backup. To keep this cluster without the newer \
-             records, change the prefix in strom.object.store.url, and end safe mode. That is not possible with tiered topics.",
+             records, change the prefix in strom.object.store.url, restart the nodes, and end safe mode. That is not \
+             possible with tiered topics.",
         )
 }
 

@@ -177,6 +177,24 @@ fn restarts_are_a_loop_until_the_broker_outlasts_them() {
 }
 
 #[test]
+fn a_planned_stop_after_a_long_run_ends_a_restart_loop() {
+    let is_loop = |state, uptime_ms| {
+        let mut facts = healthy();
+        let run = NodeRun {
+            uptime_ms: 780_000,
+            has_crashed: true,
+        };
+        facts.nodes.nodes[0].earlier_runs = vec![run; 3];
+        facts.nodes.nodes[0].set_state(state);
+        status(&mut facts, 0).uptime_ms = uptime_ms;
+        causes(&facts).concat().contains("restarts again and again")
+    };
+    assert!(!is_loop(State::Stopped, 300_000));
+    assert!(is_loop(State::Stopped, 60_000));
+    assert!(is_loop(State::Crashed, 300_000));
+}
+
+#[test]
 fn failures_of_a_broker_that_runs_again_are_events() {
     let mut facts = healthy();
     let run = NodeRun {

@@ -171,7 +171,7 @@ fn replicas_may_share_a_rack_only_if_no_other_is_left() {
 }
 
 #[test]
-fn only_a_drain_takes_a_rack_out_of_use() {
+fn a_rack_is_out_of_use_only_if_no_directory_takes_replicas() {
     let crowded = |facts: &Facts| {
         let mut findings = diagnose(facts).into_iter();
         let finding = findings.find(|finding| finding.kind == FindingKind::UnevenRacks);
@@ -193,6 +193,12 @@ fn only_a_drain_takes_a_rack_out_of_use() {
     drained.is_up = true;
     drained.directories.push(DirectoryFacts {
         is_cordoned: true,
+        ..DirectoryFacts::default()
+    });
+    assert_eq!(crowded(&facts), None);
+    let directories = &mut facts.brokers.get_mut(&2).unwrap().directories;
+    directories.push(DirectoryFacts {
+        error: Some("KAFKA_STORAGE_ERROR".to_owned()),
         ..DirectoryFacts::default()
     });
     assert_eq!(crowded(&facts), None);
