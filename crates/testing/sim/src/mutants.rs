@@ -195,7 +195,7 @@ pub const CLAIMS: &[Claim] = &[
     claim("restore_points_have_epoch_start", 1000),
     claim("backups_keep_tombstones", 200),
     claim("wait_for_predecessors", 200),
-    claim("lease_needs_elr", 1000),
+    claim("lease_needs_elr", 3000),
     claim("grants_name_lost_leaderships", 200),
     claim("handovers_wait_for_last_records", 1000),
     claim("leases_are_short", 50),
