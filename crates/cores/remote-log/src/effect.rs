@@ -72,8 +72,8 @@ pub enum Alarm {
     HiddenManifest { manifest: ManifestId },
     #[error(
         "the manifest is damaged or missing, and the segments in the object store lack some of its records. Bring \
-         the objects back. If they are lost for good, set strom.remote.lost.before.ms for the cluster to a time after {}. \
-         A tiered log then begins after its last gap, and restore points may lack records",
+         the objects back. If they are lost for good, set strom.remote.lost.before.ms for the cluster to the current \
+         time, which must be after {}. A tiered log then begins after its last gap, and restore points may lack records",
         .written_at.0
     )]
     MissingSegments {
@@ -96,7 +96,8 @@ pub enum Alarm {
     #[error(
         "the object store has lost segments between the offsets {from} and {to}, which this broker's disk cannot \
          replace. Bring the objects back. If they are lost for good, set strom.remote.lost.before.ms for the cluster to \
-         a time after {}. A tiered log then begins after its last gap, and restore points may lack records",
+         the current time, which must be after {}. A tiered log then begins after its last gap, and restore points may \
+         lack records",
         .written_at.0
     )]
     LostSegments {

@@ -92,7 +92,7 @@ fn read_only(point: v1::StoredRestorePoint) -> Access {
     let cause = format!(
         "it has a restore point of {}, which the metadata lacks. So the disks are older than the backup, or another cluster \
          has used this id. Bring back the newest disks, restore a new cluster from the backup, or change the prefix in \
-         strom.object.store.url",
+         strom.object.store.url and restart the nodes",
         rfc3339(point.time_ms)
     );
     Access::ReadOnly(Error::ReadOnly { cause })

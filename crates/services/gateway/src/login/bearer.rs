@@ -80,25 +80,25 @@ impl Bearer {
 
 /// Kafka 4.4 does not start with these settings. Strom does, because its earlier releases did.
 fn unverified_claims(settings: &ListenerSettings<'_>) -> Vec<UnsafeSetting> {
-    let accepts = |accepted: &str, expected: &str, unverified: &str| UnsafeSetting {
+    let accepts = |accepted: &str, remedy: String| UnsafeSetting {
         kind: Kind::UnverifiedClaim,
         key: settings.name(KEYS_URL),
         problem: format!(
             "the listener {} accepts {accepted}, and Kafka 4.4 would not start",
             settings.listener()
         ),
-        remedy: format!("set {expected}, or {unverified}=true to accept any value"),
+        remedy,
     };
     let mut unverified = Vec::new();
     if settings.list(AUDIENCE).is_empty() && !settings.bool(UNVERIFIED_AUDIENCE) {
-        unverified.push(accepts(
-            "only tokens without an audience",
-            AUDIENCE,
-            UNVERIFIED_AUDIENCE,
-        ));
+        let remedy = format!(
+            "set {UNVERIFIED_AUDIENCE}=true to accept any audience, and {AUDIENCE} as soon as all tokens have one"
+        );
+        unverified.push(accepts("only tokens without an audience", remedy));
     }
     if settings.text(ISSUER).is_none() && !settings.bool(UNVERIFIED_ISSUER) {
-        unverified.push(accepts("tokens of any issuer", ISSUER, UNVERIFIED_ISSUER));
+        let remedy = format!("set {ISSUER}, or {UNVERIFIED_ISSUER}=true to accept any value");
+        unverified.push(accepts("tokens of any issuer", remedy));
     }
     unverified
 }

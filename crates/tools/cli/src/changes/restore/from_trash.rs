@@ -220,7 +220,8 @@ fn summary(entry: &TrashItem) -> String {
     format!("{} ({offsets}, {} at {time})", entry.id, entry.reason)
 }
 
-fn is_pending(group: &TrashItemGroup) -> bool {
+/// Whether a restore under the topic's own name has yet to return the group's offsets.
+pub(crate) fn is_pending(group: &TrashItemGroup) -> bool {
     group.is_restorable && !group.is_restored
 }
 

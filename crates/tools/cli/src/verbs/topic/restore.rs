@@ -8,7 +8,7 @@ use strom_operations::partition_names::named;
 use strom_types::ErrorCode;
 
 use crate::args::{KeyValue, TimeSpan};
-use crate::changes::restore::from_trash::restore_entry;
+use crate::changes::restore::from_trash::{is_pending, restore_entry};
 use crate::changes::restore::{RestoreTarget, RestoredTopic};
 use crate::datetime::{Timestamp, rfc3339};
 use crate::exit::Error;
@@ -175,10 +175,7 @@ async fn offer_trash(args: &RestoreArgs, client: &Client, output: &mut Output) -
     let Some(entry) = listing.entries.first().filter(|entry| entry.reason == "deleted") else {
         return Ok(());
     };
-    let groups = entry
-        .groups
-        .iter()
-        .filter(|group| group.is_restorable && !group.is_restored);
+    let groups = entry.groups.iter().filter(|group| is_pending(group));
     let mut names = Vec::from_iter(groups.map(|group| group.group.clone()));
     names.extend(
         listing
