@@ -61,7 +61,7 @@ def upgrade(context):
             cluster.wait_in_sync(topic)
             administer(cluster)
             load.wait_acked(30)
-            assert_no_false_alarm(cluster)
+            assert_no_false_alarm(cluster, older_level)
             if binary == current and (role, n) != nodes[-1] and raises_level_above(cluster, older_level):
                 raise ScenarioFailed(f"the feature level was raised while older processes were running, after the upgrade of {role}-{n}")
         assert_unnoticed(load, watch)
@@ -77,12 +77,12 @@ def upgrade(context):
         cluster.wait_in_sync(topic)
         administer(cluster)
         load.wait_acked(30)
-        assert_no_false_alarm(cluster)
+        assert_no_false_alarm(cluster, higher)
     rollback.go_back(context, cluster, restart, lambda level: set_level(context, cluster, level))
     set_level(context, cluster, supported)
     change_controllers(context, cluster)
     load.wait_acked(200)
-    assert_no_false_alarm(cluster)
+    assert_no_false_alarm(cluster, supported)
     taken = time.monotonic() - started
     load.finish()
     watch.finish()
@@ -118,14 +118,14 @@ def administer(cluster):
                 raise ScenarioFailed(f"gateway {n} does not return the altered config: {answers[0]['segment.bytes']}")
 
 
-def assert_no_false_alarm(cluster):
+def assert_no_false_alarm(cluster, highest_level):
     """Raises ScenarioFailed in safe mode, or if a disk was taken for an old copy. Only an operator ends safe mode, so a later
     call also finds one that began late."""
     for log in sorted((cluster.dir / "logs").glob("broker-*.log")):
         if alarm := FALSE_ALARMS.search(log.read_text(errors="replace")):
             raise ScenarioFailed(f"false alarm in {log}: {alarm[0]}")
     # Lower levels have no safe mode, and a downgrade is refused during it.
-    if (level(cluster)["finalized"] or 1) < SAFE_MODE_LEVEL:
+    if highest_level < SAFE_MODE_LEVEL:
         return
     nodes = [name.split("-") for name in cluster.pids()]
     metrics = "".join(cluster.get(role, int(n), "/metrics", 20) for role, n in nodes if role == "controller")
