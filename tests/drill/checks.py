@@ -29,6 +29,11 @@ def is_noise(finding):
     return finding["kind"] in NOISE and NOISE[finding["kind"]] in finding["cause"]
 
 
+def current_warnings(findings):
+    """Includes old events that have become current problems again."""
+    return [one for one in findings if one["severity"] != "notice" and not (is_noise(one) or one.get("is_event"))]
+
+
 class Drill:
     def __init__(self, bed, is_busy, screenshots):
         self.bed, self.is_busy, self.screenshots = bed, is_busy, screenshots
@@ -49,7 +54,7 @@ class Drill:
             self.events |= {(finding["kind"], finding["cause"]) for finding in findings if finding.get("is_event")}
             noise = {finding["kind"] for finding in findings if is_noise(finding)}
             is_old = any(one["kind"] == "failed-login" and is_noise(one) and (one["lasted_ms"] or 0) >= noise_age_ms for one in findings)
-            return code == 0 and noise == set(NOISE) and is_old and not self._new_warnings(findings)
+            return code == 0 and noise == set(NOISE) and is_old and not current_warnings(findings)
 
         deadline = after(GONE_S)
         wait("the last incident has not ended, or the noise is not reported", self.bed.health, is_over, deadline)
@@ -130,9 +135,7 @@ class Drill:
             working = threads.submit(work, self.bed)
             while not working.done():
                 (code, findings), (doctor_code, of_doctor) = self.bed.health(), self.bed.doctor()
-                # An old event may have become a current problem again.
-                current = [one for one in findings if one["severity"] != "notice" and not (is_noise(one) or one.get("is_event"))]
-                warnings = (self._new_warnings(findings + self.bed.shown_findings()) or current) + of_doctor
+                warnings = (self._new_warnings(findings + self.bed.shown_findings()) or current_warnings(findings)) + of_doctor
                 assert not warnings, json.dumps(warnings, indent=1)
                 assert {code, doctor_code} <= set(exit_codes), f"cluster health exits with {code}, and the doctor with {doctor_code}: {findings}"
                 checks += 1
