@@ -50,6 +50,9 @@ class Zone(servers.GatewaysInBrokers):
         if self.gateway.dead():
             self.gateway.settings = [*self.settings, f"listeners=PLAINTEXT://{self.bootstrap}", "broker.rack=rack-0"]
             self.gateway.spawn()
+        # The metadata keeps a stopped broker for a moment, so only its own answer shows that it has started again.
+        for broker, address in zip(self.brokers, self.addresses):
+            servers.wait_ready(address, lambda: not broker.dead(), broker.log)
         others = [f"127.0.0.1:{self.base + 1 + n}" for n in range(1, self.NODES)]
         servers.wait_ready(self.bootstrap, lambda: not self.gateway.dead(), self.gateway.log, addresses=[self.addresses[0], *others])
 
