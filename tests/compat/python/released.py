@@ -45,13 +45,13 @@ def latest_values():
 
 
 def end_offset(consumer, place):
-    """A node that has just started may not lead the partition yet, and librdkafka does not repeat this request."""
+    """A node that has just started may not lead the partition or know its high watermark yet. librdkafka does not retry here."""
 
     def watermarks():
         try:
             return consumer.get_watermark_offsets(place, timeout=SECONDS)
         except KafkaException as error:
-            if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION:
+            if error.args[0].code() not in (KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.OFFSET_NOT_AVAILABLE):
                 raise
             return None
 
