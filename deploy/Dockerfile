@@ -1,4 +1,4 @@
-# `make image` builds the binary outside of the image, so that the image needs no toolchain. BASE_IMAGE needs glibc, libstdc++, a
+# `make image` builds the binary outside of the image, so that the image needs no toolchain. BASE_IMAGE needs glibc, libgcc, a
 # shell, coreutils, grep, sed and setpriv. The Helm chart also needs openssl to generate certificates, OAUTHBEARER needs
 # ca-certificates to fetch keys from https:// addresses, and Testcontainers needs bash, hostname and perl-base.
 ARG BASE_IMAGE=debian:bookworm-slim

@@ -19,6 +19,7 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: ./.github/actions/toolchains
       - run: .ci/as-root scripts/publish
         env:
           # The binaries must run on Debian 12.

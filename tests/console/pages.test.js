@@ -14,7 +14,6 @@ Object.assign(globalThis, {
   matchMedia: () => ({ matches: true }),
   document: { hidden: false, querySelector: () => null },
   window: { scrollY: 0 },
-  navigator: {},
   EventSource: class {
     addEventListener() {}
     close() {}

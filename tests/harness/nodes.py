@@ -28,7 +28,7 @@ def environment(access_key: str) -> dict[str, str]:
 
 def compile_c(source: pathlib.Path, output: pathlib.Path) -> None:
     """Builds a library if `output` ends with .so, and otherwise a program."""
-    flags = ["-O1", "-Wall", "-Wextra", "-Werror", *(["-shared", "-fPIC"] if output.suffix == ".so" else [])]
+    flags = ["-std=gnu23", "-O1", "-Wall", "-Wextra", "-Werror", *(["-shared", "-fPIC"] if output.suffix == ".so" else [])]
     subprocess.run(["gcc", *flags, "-o", output, source], check=True, timeout=DEADLINE_S)
 
 

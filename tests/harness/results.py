@@ -33,7 +33,7 @@ class Results:
         self.counts = {"ok": 0, "FAIL": 0, "skip": 0}
         self.lock = threading.Lock()
 
-    def __enter__(self) -> "Results":
+    def __enter__(self) -> Results:
         return self
 
     def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:

@@ -23,7 +23,7 @@ class Processes:
         self.environment = {"PATH": f"{folder}:{path}", "HOME": str(folder), "KUBECONFIG": str(folder / "kubeconfig")}
         self.running: dict[str, subprocess.Popen[bytes]] = {}
 
-    def __enter__(self) -> "Processes":
+    def __enter__(self) -> Processes:
         return self
 
     def __exit__(self, *_: object) -> None:

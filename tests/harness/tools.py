@@ -2,6 +2,7 @@
 
 import importlib.util
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,7 @@ from harness import ROOT, venvs
 from harness.results import Missing
 
 COMPAT = ROOT / "tests/compat"
+JAVA_VERSION = 25
 OLDER_KAFKA_VERSIONS = ("3.9.1", "2.8.2")
 
 
@@ -47,11 +49,17 @@ def require_released_binary() -> None:
         raise Missing("RELEASED_STROM_BIN (scripts/upgrade-test --only-mirrors)")
 
 
+def require_java() -> None:
+    version = re.search(r"^javac (\d+)", subprocess.getoutput("javac -version"), re.MULTILINE)
+    if not version or int(version[1]) < JAVA_VERSION:
+        raise Missing(f"JDK {JAVA_VERSION} or later (openjdk={JAVA_VERSION} from conda-forge, or your distribution's package)")
+
+
 def build_java(project: str = "java") -> None:
     """Compiles a folder of tests/compat and downloads its jars, unless its sources are unchanged."""
     install_packages("--java")
-    for program, package in (("java", "openjdk-17-jdk-headless"), ("javac", "openjdk-17-jdk-headless"), ("mvn", "maven")):
-        require(program, package)
+    require_java()
+    require("mvn", "maven")
     folder = COMPAT / project
     stamp = folder / "target/built"
     sources = [folder / "pom.xml", *folder.glob("src/**/*.java"), *ROOT.glob("tests/chaos/java/*.java")]
@@ -74,7 +82,7 @@ def download_older_kafka() -> None:
 
 def build_go() -> None:
     if not shutil.which("go"):
-        raise Missing("go 1.21 or later (apt-get install golang-go)")
+        raise Missing("Go 1.27 or later (https://go.dev/dl)")
     venvs.run_installer("the modules of go/", ["go", "build", "-o", "target/compat", "."], COMPAT / "go", bug="# strom/compat")
 
 

@@ -10,14 +10,16 @@ from harness.results import Missing
 
 
 def install(venv: pathlib.Path, packages: list[str]) -> str:
-    """Creates the environment and installs the packages, unless it has them. Returns its interpreter."""
+    """Creates the environment and installs the packages, unless it has them. Returns its interpreter. An
+    environment of another version of Python is replaced."""
     python, stamp = venv / "bin/python", venv / "installed.txt"
     venv.mkdir(parents=True, exist_ok=True)
     lock = os.open(venv, os.O_RDONLY)
     try:
         # Suites that share an environment may start at the same time.
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (python.exists() and (venv / "bin/pip").exists()):
+        own_packages = venv / f"lib/python{sys.version_info.major}.{sys.version_info.minor}"
+        if not (python.exists() and (venv / "bin/pip").exists() and own_packages.exists()):
             run_installer(f"a virtual environment in {venv}", [sys.executable, "-m", "venv", "--clear", venv])
         installed = stamp.read_text().split() if stamp.exists() else []
         if not set(packages) <= set(installed):

@@ -3,9 +3,6 @@
 import dataclasses
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 class TimedOut(AssertionError):
@@ -22,7 +19,7 @@ class Wait:
     tolerated: tuple[type[Exception], ...] = ()
     failure: type[Exception] = TimedOut
 
-    def __call__(self, what: str, condition: Callable[[], T], seconds: float | None = None, every: float | None = None) -> T:
+    def __call__[T](self, what: str, condition: Callable[[], T], seconds: float | None = None, every: float | None = None) -> T:
         """Returns the first true value of `condition`. After the deadline, the error contains the last value or exception."""
         seconds = self.seconds if seconds is None else seconds
         deadline, last_error = time.monotonic() + seconds, ""

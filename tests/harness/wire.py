@@ -4,14 +4,13 @@ import socket
 import struct
 import time
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA = 0, 1, 2, 3
 OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR, JOIN_GROUP, HEARTBEAT = 8, 9, 10, 11, 12
 LEAVE_GROUP, SYNC_GROUP, API_VERSIONS, CREATE_TOPICS, INIT_PRODUCER_ID = 13, 14, 18, 19, 22
 DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS, ELECT_LEADERS = 32, 44, 43
 
-T = TypeVar("T")
 Headers = Sequence[tuple[bytes, bytes | None]]
 TopicRecords = Sequence[tuple[str, Sequence[tuple[int, bytes | None]]]]
 
@@ -101,7 +100,7 @@ class Reader:
         length = self.i32()
         return None if length < 0 else self.take(length)
 
-    def array(self, item: Callable[[], T]) -> list[T]:
+    def array[T](self, item: Callable[[], T]) -> list[T]:
         return [item() for _ in range(self.i32())]
 
 
@@ -115,7 +114,7 @@ class Connection:
         self.socket.settimeout(timeout)
         self.correlation = 0
 
-    def __enter__(self) -> "Connection":
+    def __enter__(self) -> Connection:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -48,7 +48,7 @@ class Site:
         return [name for name in pages.search("Contents[].Key") if name and f"/{folder}/" in name]
 
     @contextlib.contextmanager
-    def node(self, cluster: str, *settings: str) -> Iterator["Node"]:
+    def node(self, cluster: str, *settings: str) -> Iterator[Node]:
         """Runs a node with backups. Its disk is lost at the end."""
         with tempfile.TemporaryDirectory(prefix="strom-objects-") as directory:
             server = servers.Standalone(self.binary, directory)

@@ -1,5 +1,5 @@
 name: Prepare
-description: Installs micromamba, and restores the compiled libraries and the downloaded tools of earlier runs.
+description: Installs the toolchains, and restores the compiled libraries and the downloaded tools of earlier runs.
 
 inputs:
   cache:
@@ -9,9 +9,7 @@ inputs:
 runs:
   using: composite
   steps:
-    - uses: mamba-org/setup-micromamba@v2
-      with:
-        init-shell: none
+    - uses: ./.github/actions/toolchains
     - uses: Swatinem/rust-cache@v2
       with:
         shared-key: ${{ inputs.cache }}

@@ -57,7 +57,7 @@ async fn assert_traced(settings: &'static str) {
     let certificate = certificate.self_signed(&key).expect("a certificate");
     let file = folder.path().join("collector.pem");
     std::fs::write(&file, certificate.pem()).expect("written");
-    let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(strom_certificates::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")
         .with_no_client_auth()

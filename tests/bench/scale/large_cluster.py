@@ -30,7 +30,7 @@ def add_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument("--simulator", metavar="PROGRAM", help="a build of tests/bench/examples/brokers")
 
 
-def measure_period(simulator: "subprocess.Popen[str]", pids: list[int], seconds: int, delay_ms: int) -> Figures:
+def measure_period(simulator: subprocess.Popen[str], pids: list[int], seconds: int, delay_ms: int) -> Figures:
     def next_period() -> Any:
         assert simulator.stdout
         print(delay_ms, file=simulator.stdin, flush=True)

@@ -146,7 +146,7 @@ class Clients:
         os.sync()
 
     @contextlib.contextmanager
-    def many(self, target: Target, load: str, topic: str, count: int, *more: str) -> Iterator["subprocess.Popen[str]"]:
+    def many(self, target: Target, load: str, topic: str, count: int, *more: str) -> Iterator[subprocess.Popen[str]]:
         """Starts many small clients, and waits until all of them work. They end when their standard input does."""
         command = [self.clients, load, "--bootstrap", target.bootstrap, "--topic", topic, "--count", str(count), *more]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:

@@ -4,9 +4,9 @@ of the other pages."""
 import os
 import pathlib
 import struct
-import subprocess
 
 from harness import ROOT
+from harness.nodes import compile_c
 
 PAGE = 4096
 SHIM = ROOT / "tests/harness/shim/synced.c"
@@ -16,8 +16,7 @@ def wrapper(cluster):
     """Builds the shim, and a script that preloads it into the binary. For each data directory, the shim writes a file with
     the synced lengths."""
     library = cluster.dir / "synced.so"
-    command = ["gcc", "-O1", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", str(library), str(SHIM)]
-    subprocess.run(command, check=True, timeout=60)
+    compile_c(SHIM, library)
     script = cluster.dir / "strom-recorded"
     script.write_text(
         "#!/usr/bin/env bash\n"

@@ -133,7 +133,7 @@ class S3Server(http.server.ThreadingHTTPServer):
         self.uploads: dict[str, dict[int, Content]] = {}
         self.counts: collections.Counter[str] = collections.Counter()
 
-    def start(self) -> "S3Server":
+    def start(self) -> S3Server:
         threading.Thread(target=self.serve_forever, daemon=True).start()
         return self
 

@@ -3,7 +3,12 @@ BOOTSTRAP TOPIC CODEC COUNT, or VERSION consume BOOTSTRAP TOPIC GROUP COUNT."""
 
 import sys
 
-from kafka import KafkaConsumer, KafkaProducer
+import six
+
+# The copy of six in kafka-python 1.4 uses an import hook that Python no longer has.
+sys.modules |= {"kafka.vendor.six": six, "kafka.vendor.six.moves": six.moves}
+
+from kafka import KafkaConsumer, KafkaProducer  # noqa: E402 needs the modules above
 
 VERSION = tuple(map(int, sys.argv[1].split(".")))
 

@@ -28,7 +28,7 @@ __attribute__((constructor)) static void install(void) {
     if (!offset) return;
     offset_s = atol(offset);
     void *vdso = dlopen("linux-vdso.so.1", RTLD_LAZY | RTLD_NOLOAD);
-    void *entry = vdso ? dlsym(vdso, "__vdso_clock_gettime") : NULL;
+    void *entry = vdso ? dlsym(vdso, "__vdso_clock_gettime") : nullptr;
     /* movabs $shifted, %rax; jmp *%rax */
     unsigned char jump[12] = {0x48, 0xb8, [10] = 0xff, 0xe0};
     uintptr_t target = (uintptr_t)shifted;

@@ -50,5 +50,5 @@ __attribute__((constructor)) static void install(void) {
         snprintf(flag, sizeof flag, "%s.fails", folder);
     }
     struct sigaction action = {.sa_handler = fail_writes, .sa_flags = SA_RESTART};
-    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) || sigaction(SIGRTMIN, &action, NULL) || sigaction(SIGRTMIN + 1, &action, NULL)) abort();
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) || sigaction(SIGRTMIN, &action, nullptr) || sigaction(SIGRTMIN + 1, &action, nullptr)) abort();
 }

@@ -103,7 +103,7 @@ __attribute__((constructor)) static void install(void) {
     memset(&action, 0, sizeof action);
     action.sa_sigaction = on_trap;
     action.sa_flags = SA_SIGINFO | SA_NODEFER | SA_RESTART;
-    if (sigaction(SIGSYS, &action, NULL)) abort();
+    if (sigaction(SIGSYS, &action, nullptr)) abort();
     struct sock_filter code[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)),
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, AUDIT_ARCH_X86_64, 0, 8),

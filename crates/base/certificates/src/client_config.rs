@@ -14,7 +14,7 @@ const INLINE_KEY: &str = "ssl.keystore.key";
 
 /// `get` returns the value of a key. Errors name the file or key.
 pub fn client_config<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<ClientConfig, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(crate::crypto_provider());
     // An empty value disables the check in Kafka, and `none` does in librdkafka.
     let algorithm = get("ssl.endpoint.identification.algorithm");
     let is_unchecked =
@@ -37,7 +37,7 @@ pub fn client_config<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Result<Client
 
 /// A configuration that trusts no server. reqwest needs one, even if all URLs use plain HTTP.
 pub fn without_authorities() -> Result<ClientConfig, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(crate::crypto_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| error.to_string())?;
     Ok(builder

@@ -3,6 +3,7 @@
 mod client_check;
 mod client_config;
 mod common_name;
+mod crypto_provider;
 mod der;
 mod elliptic_key;
 mod handshake;
@@ -18,6 +19,7 @@ mod unsupported;
 
 pub use client_check::{ClientAuth, ClientCheck};
 pub use client_config::{client_config, without_authorities};
+pub use crypto_provider::crypto_provider;
 pub use identity::identity;
 pub use keystore::{KeyChain, authorities, key_chain};
 pub use path::Refusal;

@@ -118,7 +118,7 @@ mod tests {
     }
 
     fn check(trusted: &CertificateDer<'static>, peer: &CertificateDer<'_>, name: &str, year: u64) -> bool {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crate::crypto_provider());
         let check = ServerCheck::new(Trust::new(vec![trusted.clone()], provider).unwrap(), true);
         let name = ServerName::try_from(name).unwrap();
         let now = UnixTime::since_unix_epoch(Duration::from_secs((year - 1970) * 31_557_600));

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
@@ -64,7 +63,7 @@ impl Verifier {
     }
 
     fn trust(&self, names: &str) -> Trust {
-        Trust::new(self.named(names), Arc::new(default_provider())).unwrap()
+        Trust::new(self.named(names), Arc::new(strom_certificates::crypto_provider())).unwrap()
     }
 }
 

@@ -123,7 +123,7 @@ impl Probes {
                 loop {
                     tokio::select! {
                         _ = tick.tick() => liveness_probe.beat(),
-                        () = stop.cancelled() => return Ok::<(), std::convert::Infallible>(()),
+                        () = stop.cancelled() => return Ok::<(), !>(()),
                     }
                 }
             },

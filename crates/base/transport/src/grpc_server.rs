@@ -1,6 +1,5 @@
 //! The internal gRPC server of a process, on TCP or a unix socket.
 
-use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
@@ -92,7 +91,7 @@ impl GrpcListener {
 /// A router with one service for all paths.
 fn routes<S>(service: S) -> Routes
 where
-    S: Service<Request<axum::body::Body>, Response = Response<Body>, Error = Infallible>
+    S: Service<Request<axum::body::Body>, Response = Response<Body>, Error = !>
         + Clone
         + Send
         + Sync

@@ -205,7 +205,7 @@ fn load(pem: PemFiles, files: &CertificateFiles, own: &[Identity]) -> Result<Loa
             missing: *missing,
         });
     }
-    let provider: Arc<CryptoProvider> = Arc::new(rustls::crypto::ring::default_provider());
+    let provider: Arc<CryptoProvider> = Arc::new(strom_certificates::crypto_provider());
     let callers = WebPkiClientVerifier::builder_with_provider(parsed.authorities.clone(), provider.clone())
         .build()
         .map_err(|error| unusable(&error))?;

@@ -1,7 +1,6 @@
 //! Sends the pings of a process, and carries out what `strom_links::Links` decides.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::error::Error;
 use std::io::{self, ErrorKind};
 
@@ -251,7 +250,7 @@ async fn exchange(
     requests: mpsc::Receiver<v1::PingRequest>,
     key: &PathKey,
     outcomes: &mpsc::Sender<Outcome>,
-) -> Result<Infallible, BoxError> {
+) -> Result<!, BoxError> {
     let mut stub = LinksClient::new(connector.connect().await?).max_decoding_message_size(REPLY_BYTES_MAX);
     let mut replies = stub.ping(ReceiverStream::new(requests)).await?.into_inner();
     loop {

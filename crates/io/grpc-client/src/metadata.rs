@@ -1,7 +1,6 @@
 //! The metadata cache. A watch on any controller keeps it up to date, first with a snapshot, then with deltas by Raft
 //! index.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -165,7 +164,7 @@ impl MetadataWatcher {
     }
 
     /// Follows one controller until the stream breaks or falls behind.
-    async fn watch_at(&mut self, controller: &str) -> Result<Infallible, WatchError> {
+    async fn watch_at(&mut self, controller: &str) -> Result<!, WatchError> {
         let request = self.state.begin(self.now(), &self.client);
         let mut stub = self.controller.stub_at(controller)?;
         let opened = timeout(OPEN_MAX, stub.watch_metadata(request)).await;

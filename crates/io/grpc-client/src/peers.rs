@@ -263,7 +263,6 @@ impl Service<Request<Body>> for Transport {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
     use std::future::pending;
     use std::net::TcpListener;
     use std::sync::mpsc;
@@ -296,10 +295,10 @@ mod tests {
 
     impl Service<Request<Body>> for Coordinator {
         type Response = Response<Body>;
-        type Error = Infallible;
-        type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
+        type Error = !;
+        type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, !>> + Send>>;
 
-        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
             Poll::Ready(Ok(()))
         }
 

@@ -1,7 +1,6 @@
 //! Reports the status of a broker or a gateway to the active controller.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -134,7 +133,7 @@ impl StatusReporter {
 }
 
 /// Runs apart from the reports, because counting many open files can be slow.
-async fn measure_usage(usage: watch::Sender<ProcessUsage>) -> Infallible {
+async fn measure_usage(usage: watch::Sender<ProcessUsage>) -> ! {
     loop {
         sleep(USAGE_INTERVAL).await;
         if let Ok(measured) = spawn_blocking(ProcessUsage::now).await {

@@ -128,7 +128,6 @@ impl BatchOrder {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use strom_records::{BatchBuilder, NewRecord};
 
@@ -154,7 +153,7 @@ mod tests {
                 largest = largest.max(len);
                 let from = usize::try_from(position).unwrap();
                 let to = (from + len).min(file.len());
-                Ok::<_, Infallible>(Bytes::copy_from_slice(&file[from..to]))
+                Ok::<_, !>(Bytes::copy_from_slice(&file[from..to]))
             });
             match next {
                 Ok(Some(batch)) => lens.push(batch.bytes.len()),

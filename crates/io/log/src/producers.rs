@@ -49,7 +49,7 @@ impl BatchMeta {
 pub(crate) struct Producer {
     pub(crate) epoch: ProducerEpoch,
     /// Batches of `epoch`, oldest first.
-    pub(crate) batches: SmallVec<[BatchMeta; BATCHES_MAX]>,
+    pub(crate) batches: SmallVec<BatchMeta, BATCHES_MAX>,
     /// When the producer last appended, by this node's clock. Record timestamps may lie in the past, this does not.
     pub(crate) updated_ms: i64,
     pub(crate) coordinator_epoch: i32,

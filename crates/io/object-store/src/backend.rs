@@ -79,7 +79,8 @@ impl Backend {
                 let builder = GoogleCloudStorageBuilder::new().with_client_options(client);
                 let builder = configure(settings, builder, GoogleCloudStorageBuilder::with_config);
                 let builder = builder.with_bucket_name(bucket).with_retry(retries);
-                let builder = builder.with_skip_signature(false);
+                // The answer to a deletion in bulk has JSON instead of the error codes that `failure.rs` knows.
+                let builder = builder.with_disable_bulk_delete(true).with_skip_signature(false);
                 Arc::new(builder.with_http_connector(connector).build()?)
             }
             ObjectStoreService::AzureBlobStorage => {

@@ -32,7 +32,7 @@ pub(crate) struct NetworkConnector;
 impl HttpConnector for NetworkConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         // reqwest needs a default for the process. An error means that there is one already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = strom_certificates::crypto_provider().install_default();
         Ok(HttpClient::new(NetworkClient {
             small: ReqwestConnector::default().connect(options)?,
             large: upload_client(options).map_err(|error| object_store::Error::Generic {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStoreExt};
+use object_store::{GetOptions, GetResultPayload, ObjectStoreExt, collect_bytes};
 use strom_config::ObjectStoreUrl;
 use strom_types::root_cause;
 use tokio::sync::Semaphore;
@@ -267,7 +267,11 @@ impl ObjectStore {
                 }
                 // A folder reads the content without showing its progress.
                 Progress::current().add(usize::try_from(bytes).unwrap_or(usize::MAX));
-                let content = object.bytes().await?;
+                let content = match object.payload {
+                    // The error of `bytes` for a short answer has no type that would mark it for a retry.
+                    GetResultPayload::Stream(stream) => collect_bytes(stream, Some(bytes)).await?,
+                    GetResultPayload::File(..) => object.bytes().await?,
+                };
                 if content.len() as u64 != bytes {
                     let cause = format!("{} of {bytes} bytes arrived", content.len());
                     return Err(Error::Unavailable { cause }.into());

@@ -5,7 +5,6 @@ mod closing;
 mod remote_runtime;
 mod start;
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -293,7 +292,7 @@ where
         let task = task(stop);
         async move {
             task.await;
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         }
     });
 }

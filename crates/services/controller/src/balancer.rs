@@ -4,7 +4,6 @@
 mod metrics;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -112,7 +111,7 @@ impl BalancerTask {
         sleep(RESTART_PAUSE).await;
     }
 
-    async fn balance(&self) -> Result<Infallible, JoinError> {
+    async fn balance(&self) -> Result<!, JoinError> {
         let mut balancer = Balancer::new(self.settings.static_configs.clone(), self.clock.mono());
         loop {
             let reports = std::mem::take(&mut *self.handle.reports.lock());

@@ -1,6 +1,5 @@
 //! Starts a gateway: watches the metadata, registers with the controllers, and opens the listeners.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -170,7 +169,7 @@ impl App {
                 () = shutdown.cancelled() => {}
                 () = register => {}
             }
-            pending::<Infallible>().await
+            pending::<!>().await
         };
         // The watch does not stop at shutdown, because requests in flight still need the metadata.
         let watch = watcher.run(Shutdown::new());

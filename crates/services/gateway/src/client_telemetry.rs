@@ -9,7 +9,6 @@ mod otlp;
 mod report;
 mod subscriptions;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use prometheus_client::metrics::gauge::Gauge;
@@ -190,7 +189,7 @@ impl ClientTelemetry {
     }
 
     /// Forwards the accepted metrics to the collector, and forgets clients that have gone.
-    pub(crate) async fn run(&self) -> Infallible {
+    pub(crate) async fn run(&self) -> ! {
         let sweep = async {
             loop {
                 sleep(SWEEP_INTERVAL).await;

@@ -1,6 +1,5 @@
 //! Reports the clients' quota usage to the controllers, and applies the shares that they assign to this gateway.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +14,7 @@ use crate::gateway_state::GatewayState;
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// `gateway_id` = the id with which the gateway is registered.
-pub(crate) async fn report(gateway: &GatewayState, gateway_id: Bytes) -> Infallible {
+pub(crate) async fn report(gateway: &GatewayState, gateway_id: Bytes) -> ! {
     let mut last = gateway.clock().mono();
     loop {
         sleep(QUOTA_REPORT_INTERVAL).await;

@@ -1,7 +1,6 @@
 //! Reports a gateway as ready while it is in contact with brokers. A gateway that cannot reach them must not replace
 //! others that can.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -25,7 +24,7 @@ pub(crate) async fn report(
     probes: &Probes,
     component: &'static str,
     mut stance: watch::Receiver<GatewayStance>,
-) -> Infallible {
+) -> ! {
     wait_for_broker(gateway, probes, component).await;
     info!("gateway is ready");
     let mut links = gateway.controller().links().report();
@@ -40,7 +39,7 @@ pub(crate) async fn report(
         tokio::select! {
             Ok(()) = stance.changed() => {}
             Ok(()) = links.changed(), if current != GatewayStance::Serving => {}
-            else => return pending().await,
+            else => pending::<!>().await,
         }
     }
 }

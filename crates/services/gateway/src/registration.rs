@@ -1,6 +1,5 @@
 //! Registers the gateway with the controllers, so that the metadata has its addresses and its rack.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -85,7 +84,7 @@ async fn hold_registration(
     target: &str,
     metadata: &MetadataCache,
     request: &v1::RegisterGatewayRequest,
-) -> Result<Infallible, String> {
+) -> Result<!, String> {
     const ENDED: &str = "the controller ended the stream";
     let mut stub = controller.stub_at(target).map_err(|e| e.to_string())?;
     let (sender, requests) = mpsc::channel(1);

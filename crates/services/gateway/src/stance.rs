@@ -1,6 +1,5 @@
 //! Lets a gateway step aside while it has lost the cluster, so that its clients move to another one.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -18,11 +17,7 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 const PEERS_NAMED_MAX: usize = 6;
 
 /// Keeps `stance` up to date. `own` is the id of this gateway.
-pub(crate) async fn follow(
-    gateway: &GatewayState,
-    own: Uuid,
-    stance: &watch::Sender<GatewayStance>,
-) -> Infallible {
+pub(crate) async fn follow(gateway: &GatewayState, own: Uuid, stance: &watch::Sender<GatewayStance>) -> ! {
     let (metadata, mut reports) = (gateway.metadata(), gateway.controller().links().report());
     let mut changes = metadata.changes();
     loop {
@@ -43,7 +38,7 @@ pub(crate) async fn follow(
         tokio::select! {
             Ok(()) = reports.changed() => {}
             Ok(()) = changes.changed(), if report.has_lost_brokers => {}
-            else => return pending().await,
+            else => pending::<!>().await,
         }
     }
 }

@@ -264,7 +264,7 @@ fn versions(settings: &ListenerSettings<'_>) -> Result<Vec<&'static SupportedPro
 
 /// Returns the provider with the configured cipher suites, which have Java's names, or with all of them.
 fn provider(settings: &ListenerSettings<'_>) -> Result<Arc<CryptoProvider>, String> {
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = strom_certificates::crypto_provider();
     let named = settings.list("ssl.cipher.suites");
     if named.is_empty() {
         return Ok(Arc::new(provider));

@@ -231,7 +231,6 @@ async fn bind(address: &HostPort) -> Result<TcpListener, NodeError> {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
     use std::sync::mpsc::channel;
 
     use strom_tasks::Shutdown;
@@ -249,7 +248,7 @@ mod tests {
             stage.spawn(role, OnFailure::Log, move |stop| async move {
                 stop.cancelled().await;
                 sender.send(role).unwrap();
-                Ok::<_, Infallible>(())
+                Ok::<_, !>(())
             });
         }
         shutdown.trigger("the test");

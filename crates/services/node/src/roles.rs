@@ -1,6 +1,5 @@
 //! Starts the roles in the order of their dependencies, and connects them with each other.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -138,7 +137,7 @@ impl RoleStarter {
             let probes = self.environment.probes.clone();
             stage.spawn("recovery", OnFailure::Log, move |stop| async move {
                 Box::pin(coordinator.run(probes, stop)).await;
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             });
         }
         broker
@@ -153,7 +152,7 @@ impl RoleStarter {
         self.on_control_threads(|| {
             stage.spawn("links", OnFailure::Shutdown, move |stop| async move {
                 monitor.run(stop).await;
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             });
         });
     }
@@ -204,7 +203,7 @@ impl RoleStarter {
             let votes = self.config.settings.bool("controller.quorum.auto.join.enable");
             stage.spawn("joining the quorum", OnFailure::Log, move |stop| async move {
                 join_quorum(admission, others, votes, stop).await;
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             });
         }
         Ok(recovery)
@@ -215,7 +214,7 @@ impl RoleStarter {
         let controllers = ControllerClient::new(self.peers.clone(), self.config.controllers.clone());
         stage.spawn("cluster settings", OnFailure::Log, move |stop| async move {
             keep_voting(node, file, metadata, controllers, stop).await;
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
     }
 
@@ -240,7 +239,7 @@ impl RoleStarter {
             let client = controller.clone();
             stage.spawn("known controllers", OnFailure::Log, move |stop| async move {
                 known_file.update(client, configured, stop).await;
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             });
         }
         let environment = strom_broker::Environment {
@@ -320,7 +319,7 @@ impl RoleStarter {
                     changed = changes.changed() => if changed.is_err() { break },
                 }
             }
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
     }
 
@@ -341,7 +340,7 @@ impl RoleStarter {
 fn watch_certificates(tls: InternalTls, stage: &TaskGroup) {
     stage.spawn("certificates", OnFailure::Log, move |stop| async move {
         tls.watch(stop).await;
-        Ok::<(), Infallible>(())
+        Ok::<(), !>(())
     });
 }
 

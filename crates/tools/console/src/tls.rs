@@ -121,7 +121,7 @@ impl PemFiles {
 }
 
 fn server_config(pem: &str) -> Result<ServerConfig, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(strom_certificates::crypto_provider());
     let identity = identity(key_chain(pem.as_bytes(), None, None)?, &provider)?;
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

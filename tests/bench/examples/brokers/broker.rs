@@ -1,6 +1,5 @@
 //! One simulated broker. It has its own connections, and a real broker's metadata watch and pings.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -93,7 +92,7 @@ impl SimulatedBroker {
         Err(format!("broker {}: {error}", participant.id).into())
     }
 
-    async fn send_heartbeats(&self, period: &Mutex<Period>) -> Result<Infallible, Error> {
+    async fn send_heartbeats(&self, period: &Mutex<Period>) -> Result<!, Error> {
         let (sender, requests) = mpsc::channel(1);
         sender.send(self.heartbeat()).await?;
         let mut stub = self.controller.stub()?;

@@ -1,7 +1,5 @@
 //! A simulated broker's answers to restore points. It has no logs to scan, and uploads nothing.
 
-use std::convert::Infallible;
-
 use strom_grpc_client::{ControllerClient, MetadataCache};
 use strom_locks::Mutex;
 use strom_proto::v1;
@@ -26,7 +24,7 @@ pub(crate) struct Participant<'a> {
 }
 
 impl Participant<'_> {
-    pub(crate) async fn run(&self) -> Result<Infallible, Error> {
+    pub(crate) async fn run(&self) -> Result<!, Error> {
         let (sender, reports) = mpsc::channel(1);
         let send = |hold, report| {
             sender.send(v1::RestorePointReport {

@@ -1,6 +1,5 @@
 //! A connection with one request per second.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use tokio::time::sleep_until;
@@ -8,7 +7,7 @@ use tokio::time::sleep_until;
 use crate::Error;
 use crate::fleet::{Fleet, SECOND, first_turn};
 
-pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<Infallible, Error> {
+pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<!, Error> {
     let connection = fleet.connect().await?;
     fleet.add_ready();
     let mut due = first_turn(number, SECOND);

@@ -1,6 +1,5 @@
 //! A consumer group with one member (KIP-848), which waits for records and commits its offset every second.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +33,7 @@ struct Member {
     owned: Vec<i32>,
 }
 
-pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<Infallible, Error> {
+pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<!, Error> {
     let mut member = Member {
         coordinator: fleet.connect().await?,
         group: format!("{}-{number}", fleet.topic).into(),
@@ -55,7 +54,7 @@ pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<Infallible, 
 }
 
 /// Long polls at the end of the partitions, which get no records.
-async fn fetch(fleet: &Fleet, leader: &Connection, owned: &[i32]) -> Result<Infallible, Error> {
+async fn fetch(fleet: &Fleet, leader: &Connection, owned: &[i32]) -> Result<!, Error> {
     loop {
         let partitions = owned.iter().map(|partition| FetchPartition {
             partition: *partition,
@@ -146,7 +145,7 @@ impl Member {
         Ok(())
     }
 
-    async fn keep_alive(&mut self, number: usize) -> Result<Infallible, Error> {
+    async fn keep_alive(&mut self, number: usize) -> Result<!, Error> {
         let mut heartbeat = Instant::now() + self.heartbeat_interval;
         let mut due = first_turn(number, SECOND);
         loop {

@@ -11,7 +11,6 @@ mod partitions;
 mod producers;
 mod share;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use clap::{Parser, ValueEnum};
@@ -75,7 +74,7 @@ async fn run<F>(
     client: impl Fn(Arc<Fleet>, usize) -> F,
 ) -> Result<(), Error>
 where
-    F: Future<Output = Result<Infallible, Error>> + Send + 'static,
+    F: Future<Output = Result<!, Error>> + Send + 'static,
 {
     let mut clients = JoinSet::new();
     for number in 0..count {

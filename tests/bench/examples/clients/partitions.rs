@@ -1,6 +1,5 @@
 //! One producer whose records use all partitions in turn, so that each batch has a single record.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use strom_kafka_client::Deadline;
@@ -13,7 +12,7 @@ use crate::producers::{record, write};
 
 const REQUESTS_PER_SECOND: u32 = 100;
 
-pub(crate) async fn run(fleet: Arc<Fleet>, records_per_second: usize) -> Result<Infallible, Error> {
+pub(crate) async fn run(fleet: Arc<Fleet>, records_per_second: usize) -> Result<!, Error> {
     let connection = fleet.connect().await?;
     let records = records_per_second / usize::try_from(REQUESTS_PER_SECOND)?;
     // A request may name each partition once.

@@ -1,6 +1,5 @@
 //! An idempotent producer with little to write.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,7 +15,7 @@ use crate::fleet::{Fleet, RETRY_PAUSE, SECOND, deadline, first_turn};
 
 const RECORD_BYTES: usize = 1024;
 
-pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<Infallible, Error> {
+pub(crate) async fn run(fleet: Arc<Fleet>, number: usize) -> Result<!, Error> {
     let connection = fleet.connect().await?;
     let (id, epoch) = register(&connection).await?;
     let partition = i32::try_from(number)? % fleet.partitions;

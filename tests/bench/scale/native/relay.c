@@ -119,7 +119,7 @@ int main(int count, char **arguments) {
         struct pollfd inputs[] = {{STDIN_FILENO, POLLIN, 0}, {device, queued < QUEUED_MAX ? POLLIN : 0, 0}};
         int64_t left = queued ? heap[1]->due_ns - now_ns() : 0;
         struct timespec wait = {left > 0 ? left / 1000000000 : 0, left > 0 ? left % 1000000000 : 0};
-        ppoll(inputs, 2, queued ? &wait : NULL, NULL);
+        ppoll(inputs, 2, queued ? &wait : nullptr, nullptr);
         if (inputs[0].revents) megabits = read_limit();
         for (int reads = 0; reads < READS_PER_TURN && queued < QUEUED_MAX && receive(device, delay_ns, megabits); ++reads) {}
         deliver_due(device);

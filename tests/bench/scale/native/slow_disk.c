@@ -77,6 +77,6 @@ __attribute__((constructor)) static void install(void) {
     };
     struct sock_fprog program = {sizeof code / sizeof *code, code};
     struct sigaction action = {.sa_sigaction = on_sync, .sa_flags = SA_SIGINFO | SA_RESTART};
-    if (sigaction(SIGSYS, &action, NULL) || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)) abort();
+    if (sigaction(SIGSYS, &action, nullptr) || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)) abort();
     if (syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &program)) abort();
 }

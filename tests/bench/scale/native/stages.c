@@ -139,18 +139,18 @@ static void replace_polls(void) {
 
 __attribute__((constructor)) static void install(void) {
     unsetenv("LD_PRELOAD");
-    dl_iterate_phdr(find_program, NULL);
+    dl_iterate_phdr(find_program, nullptr);
     replace_polls();
     char path[4096];
     snprintf(path, sizeof path, "%s/%d", getenv("BENCH_STAGE_LOGS"), getpid());
     int file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (file < 0 || ftruncate(file, LOG_WORDS * sizeof *words)) fail("cannot create the log");
-    void *mapped = mmap(NULL, LOG_WORDS * sizeof *words, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0), *frame;
+    void *mapped = mmap(nullptr, LOG_WORDS * sizeof *words, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0), *frame;
     if (mapped == MAP_FAILED) fail("cannot map the log");
     words = mapped;
     /* The first call loads a library, which a signal handler must not do. */
     backtrace(&frame, 1);
     struct sigaction action = {.sa_handler = on_sample, .sa_flags = SA_RESTART};
     struct itimerval timer = {{0, SAMPLE_INTERVAL_US}, {0, SAMPLE_INTERVAL_US}};
-    if (sigaction(SIGPROF, &action, NULL) || setitimer(ITIMER_PROF, &timer, NULL)) fail("cannot start the profiling timer");
+    if (sigaction(SIGPROF, &action, nullptr) || setitimer(ITIMER_PROF, &timer, nullptr)) fail("cannot start the profiling timer");
 }

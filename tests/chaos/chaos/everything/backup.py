@@ -57,7 +57,7 @@ def rfc3339(ms: int) -> str:
 
 @dataclasses.dataclass
 class RestorePoint:
-    backup: "Backup"
+    backup: Backup
     # By the controller's clock, and by the test's.
     time: str
     moment: float

@@ -3,12 +3,9 @@
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def call_or_abandon(call: Callable[[], T], seconds: float) -> T:
+def call_or_abandon[T](call: Callable[[], T], seconds: float) -> T:
     """Gives the call a thread. After a TimeoutError, its client must not be used again."""
     outcome: Future[T] = Future()
 

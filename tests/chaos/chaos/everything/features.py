@@ -7,15 +7,12 @@ import pathlib
 import pkgutil
 import random
 from collections.abc import Iterable
-from typing import TypeVar
 
 from chaos.everything import checks, faults, workloads
 from chaos.everything.run import Fault, Plugin, Workload
 
-P = TypeVar("P", bound=Plugin)
 
-
-def plugins(base: type[P]) -> list[type[P]]:
+def plugins[P: Plugin](base: type[P]) -> list[type[P]]:
     """The subclasses that have a name, in the order of their names."""
     for package in (workloads, faults, checks):
         for module in pkgutil.iter_modules(package.__path__):

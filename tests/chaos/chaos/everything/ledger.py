@@ -11,7 +11,7 @@ NEVER = math.inf
 
 @dataclasses.dataclass(eq=False)
 class Transaction:
-    records: list["Record"] = dataclasses.field(default_factory=list)
+    records: list[Record] = dataclasses.field(default_factory=list)
     # Without a request to commit, the transaction must be aborted.
     commit_sent_at: float = NEVER
     committed_at: float = NEVER
@@ -20,7 +20,7 @@ class Transaction:
 @dataclasses.dataclass(eq=False)
 class Record:
     id: int
-    topic: "Topic"
+    topic: Topic
     partition: int
     key: bytes
     # None for a tombstone.

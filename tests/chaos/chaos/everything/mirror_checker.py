@@ -119,7 +119,7 @@ class Count:
         return b"%d %d " % (self.records, self.end)
 
     @staticmethod
-    def last_of(changelog: Log) -> "Count":
+    def last_of(changelog: Log) -> Count:
         return Count(*map(int, (changelog.entries[-1].value or b"").split()[:2])) if changelog.entries else Count()
 
 

@@ -8,7 +8,7 @@ import time
 import traceback
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from chaos.cluster import ScenarioFailed, client_logger, wait_for
 from chaos.everything.client import FAILURES, TOPIC_ALREADY_EXISTS, Client, Log, Refused
@@ -22,8 +22,6 @@ from chaos.s3_server import S3Server
 from harness.network import Network
 from harness.nodes import Node
 
-T = TypeVar("T")
-W = TypeVar("W", bound="Workload")
 BUCKET = "live"
 # A wrong address of the object store has this suffix.
 TYPO = "-typo"
@@ -100,7 +98,7 @@ class Run:
         """Each purpose has its own numbers, so that it makes the same choices when other features are off."""
         return random.Random(f"{self.context.seed}:{purpose}")
 
-    def workload(self, kind: type[W]) -> W:
+    def workload[W: Workload](self, kind: type[W]) -> W:
         """The workload of a feature that the caller needs."""
         return next(workload for workload in self.workloads if isinstance(workload, kind))
 
@@ -186,7 +184,7 @@ class Run:
                 if thread.is_alive() and not self.nodes.is_destroyed:
                     self.violation(f"progress.{thread.name}", f"{thread.name} did not end within {seconds} s")
 
-    def retry(self, what: str, request: Callable[[], T]) -> T:
+    def retry[T](self, what: str, request: Callable[[], T]) -> T:
         """Repeats a request until it succeeds."""
         deadline, errors = time.monotonic() + DEADLINE_S, Counter[str]()
         while True:

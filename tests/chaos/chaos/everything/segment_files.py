@@ -26,7 +26,7 @@ class StoredBatch:
     def offset(self) -> int:
         return int.from_bytes(self.data[:8])
 
-    def damaged(self, rng: random.Random, may_have_gaps: bool) -> "StoredBatch":
+    def damaged(self, rng: random.Random, may_have_gaps: bool) -> StoredBatch:
         """Overwrites the batch with zeros, or changes a bit that only its CRC reveals. In a log without gaps, it may
         change a bit of the base offset instead, which only the neighbouring batches reveal."""
         choices = [bytes(len(self.data)), self.data.replace(PADDING, b"," + PADDING[1:], 1)]

@@ -5,7 +5,7 @@ import os
 import pathlib
 import time
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 from chaos import txn_wire
 from chaos.cluster import ScenarioFailed, wait_for
@@ -21,7 +21,6 @@ from chaos.everything.trash_checker import Holders, check_restored, destroyed
 from chaos.everything.workloads.reconfiguration import is_tiered
 from harness import wire
 
-T = TypeVar("T")
 NO_BACKUP = {"strom.backup.disable": "true"}
 # After this time, the operator stops waiting for a restore whose source may have lost its trash.
 STALLED_S = 10
@@ -29,7 +28,7 @@ EVICTED_BYTES = "strom_trash_evicted_bytes_total"
 EVICTION_LOG_LINE = b"removed records from the trash early"
 
 
-def persist(run: Run, what: str, condition: Callable[[], T], seconds: float = DEADLINE_S) -> T:
+def persist[T](run: Run, what: str, condition: Callable[[], T], seconds: float = DEADLINE_S) -> T:
     """Faults may delay the condition, so its deadline begins after the last one."""
     while run.has_faults():
         with contextlib.suppress(ScenarioFailed):

@@ -70,7 +70,7 @@ async fn assert_closed_without_certificate(cluster: &Cluster, member: Member) {
     authorities
         .add(CertificateDer::from_pem_file(trusted).unwrap())
         .unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(strom_certificates::crypto_provider());
     let verifier =
         rustls::client::WebPkiServerVerifier::builder_with_provider(authorities.into(), provider.clone());
     let mut config = ClientConfig::builder_with_provider(provider)

@@ -1,4 +1,4 @@
-//! Compares random messages with `kafka-protocol`, an independent implementation generated from Kafka 4.1.
+//! Compares random messages with `kafka-protocol`, an independent implementation generated from Kafka 4.4.
 
 use std::fmt::Debug;
 
@@ -12,35 +12,13 @@ use uuid::Uuid;
 use super::*;
 use crate::{Decoder, Encoder, Message, VersionRange, messages as ours};
 
-/// Fields that Kafka 4.1 does not have: later ones, and those of removed versions. They have their default values in
-/// the versions of 4.1.
-const OUR_FIELDS: [&str; 13] = [
-    ", ack_when_committed: true",
-    ", delivery_complete_count: -1",
-    ", is_cordoned: false",
-    ", acquisition_lock_timeout_ms: 0",
-    ", is_renew_ack: false",
-    ", lag: -1",
-    ", share_acquire_mode: 0",
-    ", transaction_version: 0",
-    ", cordoned_log_dirs: None",
+/// Fields of the versions that Kafka has removed. They have their default values in all other versions.
+const OUR_FIELDS: [&str; 4] = [
     ", max_num_offsets: 1",
     ", old_style_offsets: []",
     ", commit_timestamp: -1",
     ", is_default: false",
 ];
-
-/// Converts our output to that of Kafka 4.1, for later fields whose names other messages had already.
-fn without_later_fields(message: &str, ours: String) -> String {
-    match message {
-        "ApiVersionsRequest" => ours.replace(", cluster_id: None, node_id: -1", ""),
-        "DeleteGroupsResponse" => ours.replace(", error_message: None", ""),
-        "TxnOffsetCommitRequest" | "TxnOffsetCommitResponse" => ours
-            .replace(&format!(", topic_id: {}", Uuid::nil()), "")
-            .replace("generation_id_or_member_epoch", "generation_id"),
-        _ => ours,
-    }
-}
 
 /// Converts the output of `kafka-protocol` to ours, without newtypes and fields for unknown tags.
 fn normalised(theirs: &str) -> String {
@@ -118,7 +96,7 @@ where
     let bytes = ours_encoded(&sent, version);
     let received: T = theirs_decoded(bytes.clone(), version)?;
     let theirs = normalised(&format!("{received:?}"));
-    let ours = without_later_fields(O::NAME, format!("{sent:?}"));
+    let ours = format!("{sent:?}");
     // Kafka's schema has `nullable 0` for ShareFetch records, which applies to no version in use.
     let bare = |text: &str| text.replace("Some(", "").replace(')', "");
     let same_but_nullable = O::NAME == "ShareFetchResponse" && bare(&theirs) == bare(&ours);
@@ -166,7 +144,7 @@ fn runner(cases: u32) -> TestRunner {
     })
 }
 
-/// All messages of 4.1 except `LeaderChangeMessage` and `VotersRecord`: the other implementation refuses their nested
+/// All messages of 4.1, in their versions up to 4.4, except `LeaderChangeMessage` and `VotersRecord`: the other implementation refuses their nested
 /// structs in every version.
 #[test]
 fn random_messages_pass_through_another_implementation() {
@@ -226,7 +204,7 @@ fn random_messages_pass_through_another_implementation() {
         DeleteShareGroupOffsetsResponse
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    assert_eq!(passed, 594, "pairs of a message and a version");
+    assert_eq!(passed, 622, "pairs of a message and a version");
 }
 
 fn text() -> impl Strategy<Value = String> {

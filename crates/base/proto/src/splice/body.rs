@@ -250,7 +250,7 @@ impl<H: Message> SplicedBody<H> {
 
 impl<H: Message + Unpin> http_body::Body for SplicedBody<H> {
     type Data = Bytes;
-    type Error = std::convert::Infallible;
+    type Error = !;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,

@@ -94,10 +94,8 @@ async fn pieces_of_any_size_are_joined() {
     for step in [1, 2, 7, 1000, wire.len()] {
         let (tx, rx) = tokio::sync::mpsc::channel(wire.len());
         for piece in wire.chunks(step) {
-            tx.try_send(Ok::<_, std::convert::Infallible>(http_body::Frame::data(
-                Bytes::copy_from_slice(piece),
-            )))
-            .unwrap();
+            tx.try_send(Ok::<_, !>(http_body::Frame::data(Bytes::copy_from_slice(piece))))
+                .unwrap();
         }
         drop(tx);
         let body = http_body_util::StreamBody::new(tokio_stream::wrappers::ReceiverStream::new(rx));

@@ -62,7 +62,8 @@ impl Compressor {
             Encoder::None(out) => Ok(out),
             Encoder::Gzip(encoder) => encoder.finish(),
             Encoder::Snappy(encoder) => encoder.finish(),
-            Encoder::Lz4(encoder) => encoder.finish().map_err(io::Error::from),
+            // Without the flush, the header of a single block would state its size. Kafka's headers never do.
+            Encoder::Lz4(mut encoder) => encoder.flush().and_then(|()| Ok(encoder.finish()?)),
             Encoder::Zstd(encoder) => encoder.finish(),
         };
         let out = out.map_err(|error| failed(self.codec, self.max_bytes, &error))?;

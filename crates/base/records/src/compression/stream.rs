@@ -95,8 +95,7 @@ fn zstd_decoder(data: &[u8]) -> io::Result<zstd::stream::read::Decoder<'static, 
     Ok(decoder.single_frame())
 }
 
-/// Checks what Kafka's `Lz4BlockInputStream` requires: independent blocks, no dictionary, and an end mark. Our decoder
-/// accepts a frame without the end mark.
+/// Checks what Kafka's `Lz4BlockInputStream` requires: independent blocks, no dictionary, and an end mark.
 fn check_lz4_frame(data: &[u8]) -> Result<(), CompressionError> {
     let refuse = |reason| corrupt(Codec::Lz4, reason);
     let cut = |_: RecordError| refuse("the frame is truncated");

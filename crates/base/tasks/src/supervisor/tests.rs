@@ -1,6 +1,5 @@
 //! Tests of supervised tasks: failure policies, panics, the order in which stages stop, and the deadline.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,11 +20,9 @@ async fn the_policy_decides_whether_a_failure_stops_the_process() {
         if true {
             panic!("ouch");
         }
-        Ok::<(), Infallible>(())
+        Ok::<(), !>(())
     });
-    group.spawn("short", OnFailure::Shutdown, |_| async {
-        Ok::<(), Infallible>(())
-    });
+    group.spawn("short", OnFailure::Shutdown, |_| async { Ok::<(), !>(()) });
     while !group.running().is_empty() {
         tokio::task::yield_now().await;
     }
@@ -47,7 +44,7 @@ async fn a_panic_counts_as_a_failure() {
     group.spawn("raft", OnFailure::Shutdown, |_| async {
         let nothing: Option<i32> = None;
         assert!(nothing.is_some(), "term went back from {} to {}", 3, 2);
-        Ok::<(), Infallible>(())
+        Ok::<(), !>(())
     });
     let error = supervisor.run(LONG).await.unwrap_err();
     assert_eq!(
@@ -70,7 +67,7 @@ async fn stages_stop_in_the_order_in_which_they_were_added() {
                 log.lock().push(format!("{name} stops"));
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 log.lock().push(format!("{name} stopped"));
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             });
     }
     shutdown.trigger("test");
@@ -99,7 +96,7 @@ async fn hanging_tasks_are_aborted_and_leave_time_for_the_next_stages() {
         .spawn("stuck", OnFailure::Log, move |_| async move {
             let _held = held;
             pending::<()>().await;
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
     let saved = Arc::new(Mutex::new(false));
     let flag = Arc::clone(&saved);
@@ -109,7 +106,7 @@ async fn hanging_tasks_are_aborted_and_leave_time_for_the_next_stages() {
             stop.cancelled().await;
             tokio::time::sleep(Duration::from_secs(1)).await;
             *flag.lock() = true;
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
     shutdown.trigger("test");
     let begun = tokio::time::Instant::now();
@@ -129,7 +126,7 @@ async fn a_group_works_without_a_supervisor() {
     for _ in 0..3 {
         group.spawn("worker", OnFailure::Log, |stop: Shutdown| async move {
             stop.cancelled().await;
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
     }
     assert_eq!(group.running(), ["worker", "worker", "worker"]);
@@ -148,7 +145,7 @@ async fn stages_without_tasks_use_no_time() {
     stages[1].spawn("broker", OnFailure::Shutdown, |stop| async move {
         stop.cancelled().await;
         tokio::time::sleep(Duration::from_millis(900)).await;
-        Ok::<(), Infallible>(())
+        Ok::<(), !>(())
     });
     shutdown.trigger("test");
     assert_eq!(supervisor.run(Duration::from_secs(1)).await, Ok(()));
@@ -163,7 +160,7 @@ async fn stop_all(stages: &[(&'static str, u64, Duration)]) -> Result<(), Superv
         stage.spawn(name, OnFailure::Shutdown, move |stop: Shutdown| async move {
             stop.cancelled().await;
             tokio::time::sleep(Duration::from_millis(needs_ms)).await;
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
     }
     shutdown.trigger("test");

@@ -3,7 +3,6 @@
 mod cleanup;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -135,13 +134,13 @@ impl Broker {
 struct Details<'a>(&'a Snapshot, &'a Partition);
 
 impl LogDetails for Details<'_> {
-    type Error = Infallible;
+    type Error = !;
 
-    fn leader_epochs(&self) -> Result<Vec<EpochEntry>, Infallible> {
+    fn leader_epochs(&self) -> Result<Vec<EpochEntry>, !> {
         Ok(self.0.local.epochs.clone())
     }
 
-    fn bytes(&self, offsets: Range<Offset>) -> Result<u64, Infallible> {
+    fn bytes(&self, offsets: Range<Offset>) -> Result<u64, !> {
         Ok(self.0.read(&offsets).len() as u64 * RECORD_BYTES)
     }
 

@@ -27,7 +27,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
         ),
         QuorumFacts::Active { voters, silent } => {
             let spare = (voters.saturating_sub(1) / 2).saturating_sub(silent.len());
-            let since_election = Some(facts.nodes.observed_ms).filter(|_| !facts.nodes.nodes.is_empty());
+            let since_election = (!facts.nodes.nodes.is_empty()).then_some(facts.nodes.observed_ms);
             for (id, silent_ms) in silent {
                 let silent_ms = silent_ms.or(since_election);
                 let finding = match silent_ms.is_some_and(|ms| controller_answers_pings(facts, *id, ms)) {

@@ -16,7 +16,7 @@ const FLUSH_MS_MAX: u64 = 300_000;
 
 /// What to sync. Afterwards the log is durable up to `target`.
 pub(crate) struct FlushTicket {
-    pub(crate) files: SmallVec<[Arc<dyn StorageFile>; 1]>,
+    pub(crate) files: SmallVec<Arc<dyn StorageFile>, 1>,
     pub(crate) sync_dir: bool,
     /// Whether to sync the file that names the topic, too.
     pub(crate) sync_metadata: bool,

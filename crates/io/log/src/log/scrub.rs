@@ -221,7 +221,10 @@ impl SegmentScrub {
                     return Ok(ScrubOutcome::Sound(read));
                 }
                 if let Some(indexes) = self.indexes.take() {
-                    let lock = || Some(self.log.lock_io()).filter(|_| self.is_current());
+                    let lock = || {
+                        let io = self.log.lock_io();
+                        self.is_current().then_some(io)
+                    };
                     indexes.repair(&self.log.files, self.segment.end_offset, lock)?;
                 }
                 Ok(ScrubOutcome::Whole(read))

@@ -39,7 +39,7 @@ impl PendingSync {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct UnsyncedFiles(SmallVec<[(Arc<dyn StorageFile>, PendingSync); 1]>);
+pub(crate) struct UnsyncedFiles(SmallVec<(Arc<dyn StorageFile>, PendingSync), 1>);
 
 impl UnsyncedFiles {
     pub(crate) fn record(&mut self, file: Arc<dyn StorageFile>) {
@@ -59,7 +59,7 @@ impl UnsyncedFiles {
     }
 
     /// The files that the new flush has to sync.
-    pub(super) fn begin(&mut self, flush: u64) -> SmallVec<[Arc<dyn StorageFile>; 1]> {
+    pub(super) fn begin(&mut self, flush: u64) -> SmallVec<Arc<dyn StorageFile>, 1> {
         let files = self.0.iter_mut().filter_map(|(file, unsynced)| {
             let is_included = unsynced.begin(flush);
             is_included.then(|| file.clone())
@@ -68,7 +68,7 @@ impl UnsyncedFiles {
     }
 
     pub(super) fn done(&mut self, flush: u64) {
-        self.0.retain(|(_, unsynced)| {
+        self.0.retain_mut(|(_, unsynced)| {
             unsynced.done(flush);
             !unsynced.is_synced()
         });

@@ -9,7 +9,7 @@ const RANGES_MAX: usize = 8;
 
 /// The ranges neither overlap nor touch.
 #[derive(Debug, Default)]
-pub(super) struct CheckedBytes(SmallVec<[Range<u64>; 1]>);
+pub(super) struct CheckedBytes(SmallVec<Range<u64>, 1>);
 
 impl CheckedBytes {
     pub(super) fn contains(&self, bytes: &Range<u64>) -> bool {

@@ -78,7 +78,7 @@ async fn a_locked_object_is_tried_once() {
         Script::new([error(403, "RetentionPolicyNotMet")]),
     );
     let google = open("gs://logs", &[("GOOGLE_BEARER_TOKEN", "hunter2")], &in_google).unwrap();
-    for (store, script) in [(azure(&in_azure), in_azure), (google, in_google)] {
+    for (store, script) in [(azure(&in_azure), &in_azure), (google, &in_google)] {
         let found = store
             .delete(vec!["a".to_owned()], crate::DeletionReason::Requested)
             .await
@@ -86,6 +86,7 @@ async fn a_locked_object_is_tried_once() {
         assert_eq!(found.kind(), ErrorKind::Locked, "{found}");
         assert_eq!(script.requests().len(), 1);
     }
+    assert_eq!(in_google.requests(), ["DELETE /logs/a"]);
 }
 
 #[tokio::test(start_paused = true)]

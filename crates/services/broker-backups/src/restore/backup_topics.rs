@@ -252,7 +252,9 @@ impl BackupTopics {
                 rfc3339(now.0)
             )));
         }
-        let lag = Some(lag).filter(|_| stored.is_none_or(|stored| stored.index <= found.index.get()));
+        let lag = stored
+            .is_none_or(|stored| stored.index <= found.index.get())
+            .then_some(lag);
         timeline
             .find_running(time, lag)
             .map_err(|error| unreadable(&error.into()))?;

@@ -80,7 +80,7 @@ pub(super) enum Answer {
 }
 
 /// Number of record bytes of each partition in a reply. `None` = the partition has an error.
-pub(super) type ServedBytes = SmallVec<[Option<u32>; 4]>;
+pub(super) type ServedBytes = SmallVec<Option<u32>, 4>;
 
 pub(super) fn served_bytes(reply: &FetchHead) -> ServedBytes {
     let parts = reply.partitions.iter();

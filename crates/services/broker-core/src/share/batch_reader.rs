@@ -198,7 +198,7 @@ fn bytes_like(header: &BatchHeader, offsets: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use bytes::BytesMut;
-    use smallvec::smallvec;
+    use smallvec::SmallVec;
     use strom_records::{BatchBuilder, NewRecord, patch_in_place};
     use strom_types::LeaderEpoch;
 
@@ -248,7 +248,7 @@ mod tests {
                 let records = Bytes::from(batches.concat());
                 Ok(Some(FetchedPartition {
                     len: records.len(),
-                    pieces: smallvec![records],
+                    pieces: SmallVec::from([records]),
                     ..FetchedPartition::default()
                 }))
             });

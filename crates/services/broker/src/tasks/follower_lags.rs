@@ -1,6 +1,5 @@
 //! Samples how far the replicas outside the ISR are behind this broker, for the status reports.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,10 +15,7 @@ use tokio::time::sleep;
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Runs apart from the reports, because a stalled disk can keep a partition locked.
-pub(super) async fn sample_follower_lags(
-    broker: &Broker,
-    lags: &watch::Sender<Vec<FollowerLag>>,
-) -> Infallible {
+pub(super) async fn sample_follower_lags(broker: &Broker, lags: &watch::Sender<Vec<FollowerLag>>) -> ! {
     let mut history = FollowerHistory::default();
     let (mut searched_index, mut keys) = (None, Arc::<[TopicIdPartition]>::default());
     loop {

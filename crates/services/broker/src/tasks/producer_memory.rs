@@ -4,7 +4,6 @@
 //! producers would not protect its followers, and would lock out every restarted application until others have expired.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
@@ -20,7 +19,7 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const REPORTED_PERCENT: u64 = 25;
 
 /// Runs apart from the status reports, because a stalled disk can keep a log locked.
-pub(super) async fn follow_producer_memory(broker: &Broker) -> Infallible {
+pub(super) async fn follow_producer_memory(broker: &Broker) -> ! {
     loop {
         sleep(INTERVAL).await;
         let sampled = broker.clone();

@@ -1,7 +1,6 @@
 //! Reports the problems of the broker's disks, object store and clock to the active controller.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -84,7 +83,7 @@ pub(crate) async fn report_status(
     }
 }
 
-async fn follow_free_space(broker: &Broker) -> Infallible {
+async fn follow_free_space(broker: &Broker) -> ! {
     let mut trends = vec![DiskTrend::default(); broker.dirs().all().len()];
     loop {
         sleep(DiskTrend::INTERVAL).await;

@@ -7,7 +7,6 @@
 //! A cluster with backups also looks for restore points that its metadata lacks, before it writes anything. After a
 //! rollback of all disks, it would use the same indexes, offsets and leader epochs again, and restores would mix both runs.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -115,7 +114,7 @@ impl StoreIdentity {
         }
     }
 
-    async fn verify(&self, expected: StoreRequirement) -> Infallible {
+    async fn verify(&self, expected: StoreRequirement) -> ! {
         let guarded = &self.storage.store;
         guarded.set_access(match expected {
             StoreRequirement::Nothing => Access::Granted,
@@ -134,7 +133,7 @@ impl StoreIdentity {
             other_run,
         } = expected
         else {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         };
         let mut pause = FIRST_PAUSE;
         loop {

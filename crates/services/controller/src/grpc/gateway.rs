@@ -1,6 +1,5 @@
 //! RegisterGateway: the metadata contains a gateway while its stream is open, and for a grace period after that.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use strom_metadata::{Command, LINKS_LEVEL, Reply};
@@ -46,7 +45,7 @@ impl Service {
                     let since = silent_since.unwrap_or_else(|| service.inner.clock.mono());
                     service.inner.active.gateway_disconnected(id, since).await;
                 }
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             },
         );
         ReceiverStream::new(replies)

@@ -1,7 +1,6 @@
 //! BrokerHeartbeat: one stream per broker process. If it breaks and the broker's address refuses connections, the
 //! broker is fenced at once.
 
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::pin::pin;
 
@@ -44,7 +43,7 @@ impl Service {
                         }
                     } => {}
                 }
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             },
         );
         ReceiverStream::new(replies)

@@ -1,7 +1,6 @@
 //! ReportStatus and DescribeNodes: the active controller keeps the reports of brokers and gateways in memory.
 //! Only their losses are stored in the metadata log.
 
-use std::convert::Infallible;
 use std::mem::take;
 use std::net::{IpAddr, SocketAddr};
 
@@ -105,7 +104,7 @@ impl Service {
     }
 
     /// Writes the events of one broker to the metadata log. Its next report repeats those that have failed.
-    async fn store_events(&self, mut reported: watch::Receiver<Vec<v1::ClusterEvent>>) -> Infallible {
+    async fn store_events(&self, mut reported: watch::Receiver<Vec<v1::ClusterEvent>>) -> ! {
         let (log, mut unstored) = (&self.inner.log, UnstoredEvents::default());
         while reported.changed().await.is_ok() {
             let report = reported.borrow_and_update().clone();

@@ -1,6 +1,5 @@
 //! Checks regularly whether this controller is in contact with a quorum.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use strom_raft_node::RaftHandle;
@@ -21,7 +20,7 @@ pub(super) fn spawn(tasks: &TaskGroup, raft: RaftHandle) -> watch::Receiver<bool
         OnFailure::Log,
         move |stop: Shutdown| async move {
             tokio::select! {
-                () = stop.cancelled() => Ok::<(), Infallible>(()),
+                () = stop.cancelled() => Ok::<(), !>(()),
                 never = check(&raft, &holds) => match never {},
             }
         },
@@ -29,7 +28,7 @@ pub(super) fn spawn(tasks: &TaskGroup, raft: RaftHandle) -> watch::Receiver<bool
     receiver
 }
 
-async fn check(raft: &RaftHandle, holds: &watch::Sender<bool>) -> Infallible {
+async fn check(raft: &RaftHandle, holds: &watch::Sender<bool>) -> ! {
     let times = QuorumCheckTimes::default();
     let mut liveness = QuorumLiveness::new(times);
     let began = Instant::now();

@@ -1,7 +1,5 @@
 //! RestorePoints: each broker has a stream to the active controller, on which it takes part in restore points.
 
-use std::convert::Infallible;
-
 use strom_proto::convert::service_error;
 use strom_proto::v1;
 use strom_proto::v1::restore_point_report::Report;
@@ -43,7 +41,7 @@ impl Service {
                 if let Some(id) = connected {
                     service.inner.active.broker_disconnected(id, sender).await;
                 }
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             },
         );
         ReceiverStream::new(commands)
@@ -56,7 +54,7 @@ impl Service {
         mut reports: Streaming<v1::RestorePointReport>,
         commands: &CommandSender,
         connected: &mut Option<BrokerId>,
-    ) -> Result<Infallible, Status> {
+    ) -> Result<!, Status> {
         let mut status = self.inner.raft.status();
         let term = leading_term(&status).ok_or_else(|| self.not_controller())?;
         loop {

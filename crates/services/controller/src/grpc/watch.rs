@@ -87,7 +87,7 @@ impl Service {
                         }
                     }
                 }
-                Ok::<(), std::convert::Infallible>(())
+                Ok::<(), !>(())
             },
         );
         Ok(ReceiverStream::new(updates))

@@ -1,7 +1,6 @@
 //! Forwards the metrics of clients to the OpenTelemetry collector. Clients never wait for it: if the queue is full, the
 //! metrics are dropped and counted.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::slice;
 use std::sync::Arc;
@@ -122,15 +121,15 @@ impl Forwarder {
     }
 
     /// Sends queued metrics to the collector.
-    pub(super) async fn run(&self) -> Infallible {
+    pub(super) async fn run(&self) -> ! {
         let queued = self.queued.lock().take();
         let Some(mut queued) = queued.filter(|_| self.has_collector()) else {
-            return pending().await;
+            pending::<!>().await;
         };
         let mut is_failing = false;
         loop {
             let Some(first) = queued.recv().await else {
-                return pending().await;
+                pending::<!>().await;
             };
             let mut bytes = first.metrics.len();
             let mut pushes = vec![first];

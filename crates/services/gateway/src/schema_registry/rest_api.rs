@@ -5,7 +5,6 @@ mod body_memory;
 mod execution;
 mod media_type;
 
-use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -83,7 +82,7 @@ impl RestApi {
         let service = service_fn(|request| {
             has_begun.notify_one();
             let response = Box::pin(self.respond(&authentication, request));
-            async move { Ok::<_, Infallible>(response.await) }
+            async move { Ok::<_, !>(response.await) }
         });
         let mut builder = http1::Builder::new();
         let connection = builder

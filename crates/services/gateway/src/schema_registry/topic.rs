@@ -5,7 +5,6 @@ mod reader;
 mod replica_reader;
 mod writer;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -168,7 +167,7 @@ impl SchemaTopic {
         self.first_use.notify_one();
     }
 
-    pub(crate) async fn follow(self: &Arc<Self>) -> Infallible {
+    pub(crate) async fn follow(self: &Arc<Self>) -> ! {
         self.first_use.notified().await;
         loop {
             let exists = self

@@ -126,7 +126,7 @@ async fn meet_by(
 ) -> (io::Result<TlsPeer>, Option<CertificateDer<'static>>) {
     let mut authorities = RootCertStore::empty();
     authorities.add(trusted.clone()).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(strom_certificates::crypto_provider()))
         .with_protocol_versions(versions)
         .unwrap()
         .with_root_certificates(authorities);
@@ -137,7 +137,7 @@ async fn meet_by(
                 key: client.key.clone_key(),
                 certificates: client.chain.clone(),
             };
-            let provider = rustls::crypto::ring::default_provider();
+            let provider = strom_certificates::crypto_provider();
             config.with_client_cert_resolver(strom_certificates::identity(own, &provider).unwrap())
         }
     };

@@ -169,7 +169,8 @@ lists:
         let program =
             "import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin.buffer.read()), sys.stdout)";
         let python = |program| {
-            let mut command = Command::new("python3");
+            // The distribution's package of PyYAML belongs to this interpreter, which may not be the first on the path.
+            let mut command = Command::new("/usr/bin/python3");
             command.args(["-c", program]).stdin(Stdio::piped());
             command.stdout(Stdio::piped()).stderr(Stdio::piped());
             command.spawn()

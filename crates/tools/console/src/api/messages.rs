@@ -1,6 +1,5 @@
 //! `api/topics/…/messages` and `…/tail`: reads messages.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -194,7 +193,7 @@ pub(super) async fn follow(
     }
     let (sender, events) = mpsc::channel(1);
     tokio::spawn(tail_until(request, sender, session.end.clone(), permit));
-    let events = ReceiverStream::new(events).map(|event| Ok::<_, Infallible>(event_of(&event)));
+    let events = ReceiverStream::new(events).map(|event| Ok::<_, !>(event_of(&event)));
     Ok(Sse::new(events).keep_alive(KeepAlive::default()).into_response())
 }
 

@@ -68,7 +68,7 @@ async fn start(console: Console) -> SocketAddr {
 async fn send(address: SocketAddr, trusted: &CertificateDer<'static>, request: &str) -> io::Result<String> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(strom_certificates::crypto_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)

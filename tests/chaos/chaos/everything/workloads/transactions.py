@@ -34,7 +34,7 @@ class Transactions(Workload):
         if self.run.ledger.transactional_ids:
             wait_for("a transaction commits", lambda: self.run.figures["commits"] > before, DEADLINE_S)
 
-    def write(self, clients: list["TransactionalClient"]) -> None:
+    def write(self, clients: list[TransactionalClient]) -> None:
         for client in itertools.cycle(clients):
             if self.run.stopping.is_set():
                 break

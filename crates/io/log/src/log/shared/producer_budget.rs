@@ -29,7 +29,7 @@ impl ProducerBudget {
         let bytes = (producers + 1) * PRODUCER_BYTES;
         let take = |free: usize| free.checked_sub(bytes);
         self.free_bytes
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, take)
             .ok()?;
         Some(ProducerReservation {
             budget: self.clone(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use strom_log::Log;
 use strom_proto::local_channel::FileRange;
 use strom_replication::{EpochEnd, FetchBounds};
@@ -32,7 +32,7 @@ type AbortedTransactions = Vec<(i64, Offset)>;
 /// requested offset. A batch's header may be a separate piece.
 #[derive(Clone, Debug, Default)]
 pub struct FetchedPartition {
-    pub pieces: SmallVec<[Bytes; 1]>,
+    pub pieces: SmallVec<Bytes, 1>,
     /// The bytes that follow `pieces`, only from [`Source::FileRanges`].
     pub range: Option<FileRange>,
     pub len: usize,
@@ -49,7 +49,7 @@ pub struct FetchedPartition {
 
 /// Records in one or more buffers.
 struct RecordsRead {
-    pieces: SmallVec<[Bytes; 1]>,
+    pieces: SmallVec<Bytes, 1>,
     range: Option<FileRange>,
     len: usize,
     next_offset: Offset,
@@ -108,7 +108,7 @@ impl UnifiedLog {
             }
             Some(remote) => {
                 part.len = remote.records.len();
-                part.pieces = smallvec![remote.records];
+                part.pieces = SmallVec::from([remote.records]);
                 let aborted = remote.aborted.iter();
                 part.aborted = aborted
                     .map(|txn| (txn.producer_id.get(), txn.first_offset))
@@ -186,7 +186,7 @@ fn read_records(
         };
         return Ok(Some(RecordsRead {
             len: lent.header.len() + range.remaining(),
-            pieces: smallvec![lent.header],
+            pieces: SmallVec::from([lent.header]),
             range: Some(range),
             next_offset: lent.next_offset,
         }));
@@ -195,7 +195,7 @@ fn read_records(
     let chunk = chunk.map_err(|e| e.code())?;
     Ok(Some(RecordsRead {
         len: chunk.records.len(),
-        pieces: smallvec![chunk.records],
+        pieces: SmallVec::from([chunk.records]),
         range: None,
         next_offset: chunk.next_offset,
     }))

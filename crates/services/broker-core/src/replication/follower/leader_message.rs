@@ -35,7 +35,7 @@ pub(super) struct Outcome {
 pub(super) struct LeaderMessage {
     message: SplicedMessage<LeaderHead>,
     /// One entry for each partition in the message. `None` = this broker no longer hosts it.
-    partitions: SmallVec<[(TopicIdPartition, Option<Arc<Partition>>); 2]>,
+    partitions: SmallVec<(TopicIdPartition, Option<Arc<Partition>>), 2>,
 }
 
 impl LeaderMessage {

@@ -50,7 +50,7 @@ fn tls_listener() -> (ListenerSecurity, CertificateDer<'static>) {
 fn client_config(trusted: CertificateDer<'static>) -> Arc<ClientConfig> {
     let mut authorities = RootCertStore::empty();
     authorities.add(trusted).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(strom_certificates::crypto_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap();

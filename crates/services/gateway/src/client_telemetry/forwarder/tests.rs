@@ -31,10 +31,10 @@ impl NamedService for Collector {
 
 impl Service<http::Request<Body>> for Collector {
     type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
+    type Error = !;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, !>> + Send>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 
@@ -59,7 +59,7 @@ impl Service<http::Request<Body>> for Collector {
                 Frame::data(Bytes::from_static(&[0; 5])),
                 Frame::trailers(trailers),
             ];
-            let body = StreamBody::new(stream::iter(frames.map(Ok::<_, Infallible>)));
+            let body = StreamBody::new(stream::iter(frames.map(Ok::<_, !>)));
             let response = http::Response::builder().header("content-type", "application/grpc");
             Ok(response.body(Body::new(body)).unwrap())
         })

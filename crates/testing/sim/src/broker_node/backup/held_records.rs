@@ -1,6 +1,5 @@
 //! Records that stay readable for an upload although the log start passes them, as with `strom_log::RecordHold`.
 
-use std::convert::Infallible;
 use std::ops::Range;
 
 use strom_backup::LogDetails;
@@ -34,13 +33,13 @@ pub(super) fn history(log: &ModelLog) -> Vec<(LeaderEpoch, Offset)> {
 
 /// Each batch counts as one byte. There are no segments, so no restore point waits for one.
 impl LogDetails for ModelLog {
-    type Error = Infallible;
+    type Error = !;
 
-    fn leader_epochs(&self) -> Result<Vec<(LeaderEpoch, Offset)>, Infallible> {
+    fn leader_epochs(&self) -> Result<Vec<(LeaderEpoch, Offset)>, !> {
         Ok(history(self))
     }
 
-    fn bytes(&self, offsets: Range<Offset>) -> Result<u64, Infallible> {
+    fn bytes(&self, offsets: Range<Offset>) -> Result<u64, !> {
         Ok(offsets.map(|offset| u64::from(self.get(offset).is_some())).sum())
     }
 

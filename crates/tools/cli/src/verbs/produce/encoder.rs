@@ -1,6 +1,5 @@
 //! Encodes keys and values from JSON, with the schemas of a registry.
 
-use std::convert::Infallible;
 use std::str::FromStr;
 
 use clap::Args;
@@ -40,9 +39,9 @@ struct SchemaChoice {
 }
 
 impl FromStr for SchemaChoice {
-    type Err = Infallible;
+    type Err = !;
 
-    fn from_str(text: &str) -> Result<Self, Infallible> {
+    fn from_str(text: &str) -> Result<Self, !> {
         let (subject, last) = text.rsplit_once(':').unwrap_or(("", text));
         let version = last.parse().ok();
         let subject = if version.is_some() { subject } else { text };

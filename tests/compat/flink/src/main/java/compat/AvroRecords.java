@@ -73,7 +73,7 @@ public final class AvroRecords {
             consumer.seekToBeginning(partitions);
             for (int read = 0; read < job.get("count").asInt(); ) {
                 for (var record : consumer.poll(Duration.ofMillis(200))) {
-                    // The default charset of Java 17 depends on the locale.
+                    // The charset of System.out depends on the locale.
                     System.out.writeBytes((format.deserialize(record.value()) + "\n").getBytes("UTF-8"));
                     read++;
                 }
