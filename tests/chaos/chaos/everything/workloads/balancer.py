@@ -46,5 +46,9 @@ class Balancer(Workload):
         with self.run.reporting("progress.balancer"):
             wait_for("the balancer is at rest", self.is_at_rest, DEADLINE_S, every=0.5)
 
+    def finish(self) -> None:
+        """The checks make each broker the leader in turn, and the balancer would undo that."""
+        self.run.retry("stop the balancer", lambda: self.run.client.configure(BROKER, "", {self.server_key: "off"}))
+
     def check(self) -> None:
         self.run.figures["balancer_moves"] = self.moves()
