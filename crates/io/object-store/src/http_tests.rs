@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use crate::answers::CheckedConnector;
 use crate::{Error, ErrorKind, ObjectStore, RequestKind, SettingsError};
 
+mod endless_answers;
 mod evidence;
 mod parallel_parts;
 mod settings;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::{StreamExt, future};
 use object_store::path::Path;
 use object_store::{GetOptions, GetResultPayload, ObjectStoreExt, collect_bytes};
 use strom_config::ObjectStoreUrl;
@@ -269,7 +270,16 @@ impl ObjectStore {
                 Progress::current().add(usize::try_from(bytes).unwrap_or(usize::MAX));
                 let content = match object.payload {
                     // The error of `bytes` for a short answer has no type that would mark it for a retry.
-                    GetResultPayload::Stream(stream) => collect_bytes(stream, Some(bytes)).await?,
+                    GetResultPayload::Stream(stream) => {
+                        // A faulty proxy may send far more than it has announced.
+                        let mut arrived = 0;
+                        let stream = stream.take_while(|piece| {
+                            let may_continue = arrived <= bytes;
+                            arrived += piece.as_ref().map_or(0, Bytes::len) as u64;
+                            future::ready(may_continue)
+                        });
+                        collect_bytes(stream, Some(bytes)).await?
+                    }
                     GetResultPayload::File(..) => object.bytes().await?,
                 };
                 if content.len() as u64 != bytes {
