@@ -303,7 +303,7 @@ function topicAnswer(cluster, topic, part, [partition, offset], query) {
     return { groups: summaries.map(({ group, state, lag }) => ({ group, state, lag })) };
   }
   if (part === "messages" && offset !== undefined)
-    return Number(offset) < cluster.end(topic.name, Number(partition))
+    return topic.partitions[Number(partition)] && Number(offset) < cluster.end(topic.name, Number(partition))
       ? message(cluster, topic.name, Number(partition), Number(offset), true)
       : undefined;
   if (part === "messages") return messages(cluster, topic.name, query);

@@ -12,7 +12,7 @@ import { name, visible } from "./text.js";
 import { h } from "./view.js";
 
 export const idOf = (message) => `${message.partition}:${message.offset}`;
-export const messagePath = (topic, partition, offset) => path`topics/${topic}/messages/${partition}/${offset}`;
+export const messagePath = (topic, partition, offset = "") => path`topics/${topic}/messages/${partition}/${offset}`;
 
 /** The label, level and explanation for each outcome of a transaction that consumers may not see. */
 const OUTCOMES = {
