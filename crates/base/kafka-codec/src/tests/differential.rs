@@ -144,8 +144,8 @@ fn runner(cases: u32) -> TestRunner {
     })
 }
 
-/// All messages of 4.1, in their versions up to 4.4, except `LeaderChangeMessage` and `VotersRecord`: the other implementation refuses their nested
-/// structs in every version.
+/// All messages of 4.1, in their versions up to 4.4, except `LeaderChangeMessage` and `VotersRecord`: the other
+/// implementation refuses their nested structs in every version.
 #[test]
 fn random_messages_pass_through_another_implementation() {
     let mut passed = 0;
