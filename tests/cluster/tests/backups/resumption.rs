@@ -44,8 +44,12 @@ async fn a_broker_that_is_behind_does_not_wait_for_complete_segments() {
         alter_config(&mut raw, (4, ""), "strom.backup.enable", "true").await,
         NONE
     );
+    // A restore point may postpone the partitions that are behind, so it does not prove their uploads.
+    until("the active segments are uploaded", || async {
+        (files(&store, "segments").len() >= 40).then_some(())
+    })
+    .await;
     next_restore_point(&cluster, &store).await;
-    assert!(files(&store, "segments").len() >= 40);
     assert_whole(&store).await;
     a_deleted_backup_begins_again(&cluster, &store).await;
 }
