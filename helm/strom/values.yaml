@@ -45,7 +45,8 @@ zones:
 schemaRegistry:
   enabled: false
   # Whether the load balancer of gateway.service.type=LoadBalancer has this port. The Service …-schema-registry always has it then.
-  # auto: only if the load balancer has it already, with Argo CD, or if you install a release again that began with 0.4 or earlier.
+  # auto: only if the load balancer has it already, or if you install a release again that began with 0.4 or earlier. In other
+  # cases, Argo CD refuses to sync until you set true or false.
   onLoadBalancer: auto
 
 # Object store for tiered storage and backups (docs/operating/object-store.md).

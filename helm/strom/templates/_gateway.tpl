@@ -30,6 +30,11 @@ installed again. */}}
 {{- end -}}
 {{- end -}}
 
+{{/* "true" if the load balancer of gateway.service has the registry's port, or empty. */}}
+{{- define "strom.schema.registry.exposed" -}}
+{{- if and (include "strom.schema.registry" .) (ne .Values.gateway.service.type "ClusterIP") (not (include "strom.schema.registry.host" .)) }}true{{ end -}}
+{{- end -}}
+
 {{/* Commands that run before a gateway starts. Empty without TLS and SASL. */}}
 {{- define "strom.gateway.script" -}}
 {{- include "strom.login.script" . }}

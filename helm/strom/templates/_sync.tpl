@@ -10,7 +10,7 @@ The list can be large, so the cluster's own Secret is tried first. */}}
 
 {{/* Variables through which jobs before a sync see the running cluster. They are unset before the first sync. */}}
 {{- define "strom.sync.env" -}}
-{{- range $key := list "cluster-id" "controller-node-id-base" "broker-node-id-base" }}
+{{- range $key := list "cluster-id" "controller-node-id-base" "broker-node-id-base" "registry-on-load-balancer" }}
 - name: LAST_{{ $key | upper | replace "-" "_" }}
   valueFrom: { secretKeyRef: { name: {{ include "strom.fullname" $ }}-cluster, key: {{ $key }}, optional: true } }
 {{- end }}
@@ -36,6 +36,14 @@ if [ "${LAST_BROKERS:-0}" -gt {{ int .Values.broker.replicaCount }} ] || [ "${LA
   unchanged "While nodes are removed, the security protocol" "$LAST_PROTOCOL" {{ include "strom.protocol" . }} \
     "Change tls.enabled and sasl.enabled in a separate sync"
 fi
+{{- if and (include "strom.schema.registry.exposed" .) (not (kindIs "bool" .Values.schemaRegistry.onLoadBalancer)) }}
+{{- /* A new cluster has neither variable. A cluster of 0.4 lacks only the second, and its load balancer keeps the port. */}}
+if [ -z "$LAST_BROKER_NODE_ID_BASE" ] || [ "$LAST_REGISTRY_ON_LOAD_BALANCER" = false ]; then
+  echo "This sync would expose the schema registry on the load balancer. Set schemaRegistry.onLoadBalancer=true to allow that," \
+    "or false if its clients will use {{ include "strom.fullname" . }}-schema-registry.{{ include "strom.domain" . }}"
+  exit 1
+fi
+{{- end }}
 {{- include "strom.sync.certificate.checks" . }}
 {{- end -}}
 

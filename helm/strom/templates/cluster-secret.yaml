@@ -17,6 +17,8 @@ data:
   controller-node-id-base: {{ int .Values.controller.nodeIdBase | toString | b64enc }}
   broker-node-id-base: {{ int .Values.broker.nodeIdBase | toString | b64enc }}
   controllers: {{ include "strom.founders" . | b64enc }}
+  {{- /* Argo CD's next sync reads this. The ConfigMap of the last sync would be missing after Helm, or in a recreated application. */}}
+  registry-on-load-balancer: {{ include "strom.schema.registry.exposed" . | default "false" | b64enc }}
   {{- if not (or (include "strom.without.lookup" .) (include "strom.has.old.defaults" .)) }}
   defaults: {{ b64enc "0.5" }}
   {{- end }}

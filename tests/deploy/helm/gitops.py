@@ -123,8 +123,8 @@ def variables(container, live):
         found |= live.get(("ConfigMap", source["configMapRef"]["name"]), {}).get("data", {})
     for variable in container["env"]:
         reference = variable.get("valueFrom", {}).get("secretKeyRef")
-        if reference and (secret := live.get(("Secret", reference["name"]))):
-            found[variable["name"]] = base64.b64decode(secret["data"][reference["key"]]).decode()
+        if reference and (value := secrets(live).get(reference["name"], {}).get(reference["key"])):
+            found[variable["name"]] = value.decode()
     return found
 
 
@@ -197,6 +197,27 @@ def check_protocol_during_removal(helm):
         has_succeeded, printed = pre_sync(helm, live, "sasl.enabled=true")
         assert not has_succeeded and "cannot change from PLAINTEXT to SASL_PLAINTEXT" in printed and SCALE not in printed, printed
         assert pre_sync(helm, live, more, "sasl.enabled=true") == (True, "")
+
+
+def check_schema_registry_is_not_exposed(helm):
+    """A sync adds the registry's port to a load balancer only with onLoadBalancer=true. A load balancer that has the port keeps it."""
+    schemas, balanced = "schemaRegistry.enabled=true", "gateway.service.type=LoadBalancer,gateway.advertisedHost=kafka.example.com"
+    auto = f"{schemas},{balanced}"
+    on, off = (f"{auto},schemaRegistry.onLoadBalancer={value}" for value in ("true", "false"))
+    unshared = {given: named(manifests(helm, [], ID, given)) for given in (schemas, balanced, off)}
+    unshared["a new cluster"] = {}
+    unshared["a deleted application"] = {key: manifest for key, manifest in unshared[off].items() if key[0] == "Secret"}
+    unshared["a release of Helm"] = named(render(helm, [], *settings([ID, auto])))
+    for name, live in unshared.items():
+        has_succeeded, printed = pre_sync(helm, live, auto)
+        assert not has_succeeded and "Set schemaRegistry.onLoadBalancer=true" in printed, (name, printed)
+    for given in (on, off, schemas, balanced):
+        assert pre_sync(helm, {}, given) == pre_sync(helm, unshared[off], given) == (True, ""), given
+    for given in (on, auto):
+        shared = named(manifests(helm, [], ID, given))
+        assert pre_sync(helm, shared, auto) == (True, ""), given
+    del shared["Secret", "test-strom-cluster"]["data"]["registry-on-load-balancer"]
+    assert pre_sync(helm, shared, auto) == (True, ""), "a cluster of 0.4"
 
 
 def own_secret(**files):
@@ -337,6 +358,7 @@ def checks(helm):
         "Argo CD: removal of nodes": (check_removal_of_nodes, helm),
         "Argo CD: values that cannot change": (check_fixed_values, helm),
         "Argo CD: the protocol while nodes are removed": (check_protocol_during_removal, helm),
+        "Argo CD: the schema registry with a load balancer": (check_schema_registry_is_not_exposed, helm),
         "Argo CD: names in the user's certificate": (check_names_in_certificate, helm),
         "Argo CD: certificates of internalTls": (check_internal_certificates, helm),
         "Argo CD: the first sync": (check_first_sync, helm),
