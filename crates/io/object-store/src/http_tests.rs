@@ -44,12 +44,6 @@ impl Script {
     }
 }
 
-impl HttpConnector for Script {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.clone()))
-    }
-}
-
 #[async_trait]
 impl HttpService for Script {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
@@ -86,15 +80,33 @@ fn error(status: u16, code: &str) -> Answer {
     (status, Vec::new(), body)
 }
 
-fn open(url: &str, variables: &[(&str, &str)], script: &Script) -> Result<ObjectStore, SettingsError> {
-    let variables = variables.iter();
-    let variables = variables.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    ObjectStore::connect(url, &[], variables, CheckedConnector::new(script.clone()))
+/// Leads all connections to one service.
+#[derive(Debug)]
+struct Connector(HttpClient);
+
+impl HttpConnector for Connector {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(self.0.clone())
+    }
 }
 
-fn s3(script: &Script) -> ObjectStore {
+fn connector(service: &(impl HttpService + Clone)) -> CheckedConnector {
+    CheckedConnector::new(Connector(HttpClient::new(service.clone())))
+}
+
+fn open(
+    url: &str,
+    variables: &[(&str, &str)],
+    service: &(impl HttpService + Clone),
+) -> Result<ObjectStore, SettingsError> {
+    let variables = variables.iter();
+    let variables = variables.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    ObjectStore::connect(url, &[], variables, connector(service))
+}
+
+fn s3(service: &(impl HttpService + Clone)) -> ObjectStore {
     let keys = [("AWS_ACCESS_KEY_ID", "key"), ("AWS_SECRET_ACCESS_KEY", "hunter2")];
-    open("s3://logs/strom", &keys, script).unwrap()
+    open("s3://logs/strom", &keys, service).unwrap()
 }
 
 #[tokio::test(start_paused = true)]

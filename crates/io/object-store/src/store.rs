@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::stream::BoxStream;
 use futures::{StreamExt, future};
 use object_store::path::Path;
 use object_store::{GetOptions, GetResultPayload, ObjectStoreExt, collect_bytes};
@@ -270,16 +271,7 @@ impl ObjectStore {
                 Progress::current().add(usize::try_from(bytes).unwrap_or(usize::MAX));
                 let content = match object.payload {
                     // The error of `bytes` for a short answer has no type that would mark it for a retry.
-                    GetResultPayload::Stream(stream) => {
-                        // A faulty proxy may send far more than it has announced.
-                        let mut arrived = 0;
-                        let stream = stream.take_while(|piece| {
-                            let may_continue = arrived <= bytes;
-                            arrived += piece.as_ref().map_or(0, Bytes::len) as u64;
-                            future::ready(may_continue)
-                        });
-                        collect_bytes(stream, Some(bytes)).await?
-                    }
+                    GetResultPayload::Stream(stream) => collect_announced(stream, bytes).await?,
                     GetResultPayload::File(..) => object.bytes().await?,
                 };
                 if content.len() as u64 != bytes {
@@ -335,6 +327,20 @@ impl ObjectStore {
     pub fn has_checksums(&self) -> bool {
         matches!(*self.requests.backend, Backend::Service(_))
     }
+}
+
+/// Stops after the first piece beyond the announced `bytes`, because a faulty proxy may send far more.
+async fn collect_announced(
+    stream: BoxStream<'static, object_store::Result<Bytes>>,
+    bytes: u64,
+) -> object_store::Result<Bytes> {
+    let mut arrived = 0;
+    let stream = stream.take_while(|piece| {
+        let may_continue = arrived <= bytes;
+        arrived += piece.as_ref().map_or(0, Bytes::len) as u64;
+        future::ready(may_continue)
+    });
+    collect_bytes(stream, Some(bytes)).await
 }
 
 #[cfg(feature = "fault-store")]

@@ -11,12 +11,6 @@ use super::*;
 #[derive(Clone, Debug)]
 struct Endless;
 
-impl HttpConnector for Endless {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Endless))
-    }
-}
-
 #[async_trait]
 impl HttpService for Endless {
     async fn call(&self, _: HttpRequest) -> Result<HttpResponse, HttpError> {
@@ -33,12 +27,7 @@ impl HttpService for Endless {
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_is_not_read_far_beyond_its_announced_size() {
-    let keys = [("AWS_ACCESS_KEY_ID", "key"), ("AWS_SECRET_ACCESS_KEY", "hunter2")];
-    let keys = keys
-        .into_iter()
-        .map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let store = ObjectStore::connect("s3://logs", &[], keys, CheckedConnector::new(Endless)).unwrap();
-    let found = store.get("a", 7).await.unwrap_err();
+    let found = s3(&Endless).get("a", 7).await.unwrap_err();
     assert_eq!(found.kind(), ErrorKind::Unavailable, "{found}");
     assert!(found.to_string().contains("14 of 7 bytes arrived"), "{found}");
 }

@@ -18,12 +18,6 @@ struct PartCounts {
     completion: String,
 }
 
-impl HttpConnector for SlowParts {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.clone()))
-    }
-}
-
 #[async_trait]
 impl HttpService for SlowParts {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
@@ -57,13 +51,7 @@ fn store(service: &SlowParts, shared_parts: usize) -> ObjectStore {
         ("AWS_SECRET_ACCESS_KEY", "hunter2"),
         ("AWS_UNSIGNED_PAYLOAD", "true"),
     ];
-    let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let store = ObjectStore::connect(
-        "s3://logs/strom",
-        &[],
-        variables,
-        CheckedConnector::new(service.clone()),
-    );
+    let store = open("s3://logs/strom", &variables, service);
     store.unwrap().with_parallel_parts(shared_parts * PART_BYTES)
 }
 

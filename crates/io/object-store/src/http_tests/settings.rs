@@ -8,7 +8,7 @@ fn settings_that_would_be_ignored_are_refused() {
         let options: Vec<String> = options.iter().map(|option| (*option).to_owned()).collect();
         let variables = variables.iter();
         let variables = variables.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        let connector = CheckedConnector::new(Script::default());
+        let connector = connector(&Script::default());
         let store = ObjectStore::connect("s3://logs/strom", &options, variables, connector);
         store.err().map(|error| error.to_string()).unwrap_or_default()
     };

@@ -15,12 +15,6 @@ const DEADLINE: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 struct SlowLink;
 
-impl HttpConnector for SlowLink {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(SlowLink))
-    }
-}
-
 #[async_trait]
 impl HttpService for SlowLink {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
@@ -43,9 +37,7 @@ impl HttpService for SlowLink {
 }
 
 fn store() -> ObjectStore {
-    let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| (name.to_owned(), "a".to_owned()));
-    let store = ObjectStore::connect("s3://logs", &[], keys, CheckedConnector::new(SlowLink));
-    store.unwrap().with_deadline(DEADLINE)
+    s3(&SlowLink).with_deadline(DEADLINE)
 }
 
 #[tokio::test(start_paused = true)]
