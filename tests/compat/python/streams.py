@@ -4,6 +4,7 @@ killed and restarted."""
 import random
 import re
 import shutil
+import signal
 import tempfile
 import threading
 import time
@@ -116,16 +117,29 @@ class WordCounts:
         written = [(one.key(), one.value()) for one in self.target.read_to_end(self.words_out, PARTITIONS, "read_uncommitted")]
         return len(set(written)) < len(written)
 
+    def pause_in_a_transaction(self):
+        """Pauses all instances. They continue at once if all their counts are committed."""
+        for instance in self.instances:
+            instance.process.send_signal(signal.SIGSTOP)
+        written = len(self.target.read_to_end(self.words_out, PARTITIONS, "read_uncommitted"))
+        if len(self.target.read_to_end(self.words_out, PARTITIONS)) < written:
+            return True
+        for instance in self.instances:
+            instance.process.send_signal(signal.SIGCONT)
+        self.progress()
+        return False
+
     def interrupt_a_transaction(self):
-        """A kill can happen between two transactions, which proves nothing. Kills an instance until one was aborted."""
-        instance = self.instances[-1]
+        """A kill can happen between two transactions, which proves nothing. Kills the instances in one, unless one was aborted."""
         for _ in range(KILLS_MAX):
             if self.has_aborted():
                 return
-            instance.kill()
-            instance.restart()
+            wait_for("a pause during a transaction", self.pause_in_a_transaction, 90)
+            for instance in self.instances:
+                instance.kill()
+                instance.restart()
             self.wait_until_running()
-            self.progress()
+            self.progress(120)
         expect(self.has_aborted(), "the kills interrupted no transaction, so the check proves nothing")
 
     def finish(self):
