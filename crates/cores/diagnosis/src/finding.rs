@@ -113,6 +113,7 @@ pub enum FindingKind {
     UnreadyNode,
     DegradedNode,
     SharedFileSystem,
+    UncompactableBatch,
 }
 
 impl FindingKind {

@@ -106,6 +106,8 @@ pub struct CompactionStats {
     pub bytes_freed: u64,
     /// The log is compacted up to this offset.
     pub end: Offset,
+    /// The first batch that could not be decoded. It was kept, and so were all later tombstones.
+    pub unreadable_batch: Option<Offset>,
 }
 
 /// Why a pass ended early. Segments that it has replaced by then stay replaced.

@@ -305,7 +305,7 @@ fn a_delete_horizon_that_comes_with_a_batch_is_set_again() {
 }
 
 /// Batches with their number of records after two passes. The second pass may drop the tombstones of the first.
-fn after_passes_beside(odd: Vec<u8>) -> Vec<(Offset, i32)> {
+fn after_passes_beside(odd: Vec<u8>, unreadable_batch: Option<Offset>) -> Vec<(Offset, i32)> {
     let disk = FaultStorage::default();
     let (dir, log) = opened(&disk);
     let x = long('x');
@@ -319,7 +319,8 @@ fn after_passes_beside(odd: Vec<u8>) -> Vec<(Offset, i32)> {
             now: WallMs(NOW + after),
             ..terms(&log)
         };
-        log.compact(&terms, MEMORY, &Go).unwrap();
+        let stats = log.compact(&terms, MEMORY, &Go).unwrap();
+        assert_eq!(stats.unreadable_batch, unreadable_batch);
     }
     let all = read_all(&log, log.log_end_offset(), 3_000);
     all.iter()
@@ -337,7 +338,10 @@ fn unreadable_batches_and_later_tombstones_are_kept() {
     let mut header = BatchHeader::parse(&odd).unwrap();
     header.crc = strom_records::compute_crc(&odd).unwrap();
     odd[..61].copy_from_slice(&header.encode());
-    assert_eq!(after_passes_beside(odd), [(0, 2), (2, 2), (5, 2), (7, 1)]);
+    assert_eq!(
+        after_passes_beside(odd, Some(0)),
+        [(0, 2), (2, 2), (5, 2), (7, 1)]
+    );
 }
 
 #[test]
@@ -346,7 +350,7 @@ fn records_after_the_first_open_transaction_are_not_compacted() {
         .producer(ProducerId(1), ProducerEpoch(0), 0)
         .transactional(true);
     let open = keyed(producer, &[(1, Some(&long('x'))), (1, Some("a"))]).to_vec();
-    assert_eq!(after_passes_beside(open), [(0, 2), (2, 3), (5, 2), (7, 1)]);
+    assert_eq!(after_passes_beside(open, None), [(0, 2), (2, 3), (5, 2), (7, 1)]);
 }
 
 #[test]

@@ -1,15 +1,16 @@
-//! DescribeHealth: clients see only the nodes, groups and topics that their ACLs allow.
+//! DescribeHealth: what nodes report, and that clients see only the nodes, groups and topics that their ACLs allow.
 
 use prost::Message;
 use strom_cluster::codes::NONE;
 use strom_cluster::group::{self, wait_coordinator};
 use strom_cluster::raw::RawClient;
-use strom_cluster::requests::{create_topic, describe_topic, produce_values};
+use strom_cluster::requests::{create_topic, delete_records, describe_topic, fill, produce, produce_values};
 use strom_cluster::until;
 use strom_kafka_codec::messages::create_acls_request::AclCreation;
 use strom_kafka_codec::messages::{CreateAclsRequest, DescribeHealthRequest};
 use strom_proto::v1::client_problem::Kind;
-use strom_proto::v1::{HealthReport, cluster_event};
+use strom_proto::v1::{HealthReport, cluster_event, node_problem};
+use strom_records::{BatchBuilder, Codec, Compression, MAX_DECOMPRESSED_BYTES};
 use strom_testkit::Cluster;
 
 const TOPIC: i8 = 2;
@@ -126,5 +127,47 @@ async fn the_report_names_the_listener_of_the_client_and_of_each_address() {
             })
         },
     )
+    .await;
+}
+
+#[tokio::test]
+async fn a_batch_that_is_too_large_for_compaction_is_reported_until_it_is_deleted() {
+    let cluster = Cluster::builder()
+        .setting("log.cleaner.backoff.ms", "50")
+        .setting("strom.log.wal.bytes", "0")
+        .allow_log("cannot compact a batch");
+    let cluster = cluster.start().await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    let configs = [
+        ("cleanup.policy", "compact,delete"),
+        ("max.message.bytes", "60000000"),
+        ("segment.bytes", "1048576"),
+    ];
+    create_topic(&mut raw, "images", 1, &configs).await;
+    let compressed = BatchBuilder::new().compression(Compression::of(Codec::Zstd));
+    let large = fill(compressed, &[&" ".repeat(MAX_DECOMPRESSED_BYTES)]);
+    assert_eq!(produce(&mut raw, "images", 0, large).await.error_code, NONE);
+    // Compaction leaves out the newest segment.
+    for _ in 0..3 {
+        produce_values(&mut raw, "images", 0, &[&" ".repeat(600_000)]).await;
+    }
+    let reported = || async {
+        let nodes = report(&cluster).await.nodes?.nodes.into_iter();
+        let problems = nodes
+            .flat_map(|node| node.status)
+            .flat_map(|status| status.problems);
+        let problems = problems.filter(|problem| problem.kind() == node_problem::Kind::UncompactableBatch);
+        Some(Vec::from_iter(problems.map(|problem| problem.detail)))
+    };
+    until("the broker reports the batch", || async {
+        reported()
+            .await
+            .filter(|details| details == &["images-0 has such a batch at offset 0"])
+    })
+    .await;
+    assert_eq!(delete_records(&mut raw, "images", 0, 1).await, (1, NONE));
+    until("the report ends", || async {
+        reported().await.filter(Vec::is_empty)
+    })
     .await;
 }

@@ -10,7 +10,7 @@ use strom_types::quantity;
 use crate::facts::Facts;
 use crate::finding::FindingKind::{
     DamagedBackup, FillingDisk, KeptLogs, MissingProducerState, ResourceLimit, SchemaIdConflict,
-    SharedFileSystem, UnpinnedRestore,
+    SharedFileSystem, UncompactableBatch, UnpinnedRestore,
 };
 use crate::finding::Severity::{Notice, Warning};
 use crate::finding::{Finding, Subject};
@@ -22,15 +22,14 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     add_of_brokers(facts, findings);
     findings.extend(schema_id_conflict(facts));
     findings.extend(producer_memory(facts));
+    findings.extend(uncompactable_batches(facts));
 }
 
 fn add_of_brokers(facts: &Facts, findings: &mut Vec<Finding>) {
     let mut report = |problem, severity, kind, cause: &str, advice: &str| {
         let mut finding = Finding::new(severity, kind, Subject::Cluster, cause).advice(advice);
-        finding.age_ms = facts.problem_age_ms(None, |one| one.kind() == problem);
-        finding.evidence = evidence(facts, problem);
         finding.is_event = problem == Kind::ContinuedWithoutProducers;
-        findings.extend((!finding.evidence.is_empty()).then_some(finding));
+        findings.extend(if_reported(facts, problem, finding));
     };
     report(
         Kind::KeptLogs,
@@ -93,15 +92,30 @@ fn add_of_brokers(facts: &Facts, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Completes `finding` with the brokers' reports of the problem.
+fn if_reported(facts: &Facts, problem: Kind, mut finding: Finding) -> Option<Finding> {
+    finding.age_ms = facts.problem_age_ms(None, |one| one.kind() == problem);
+    finding.evidence = evidence(facts, problem);
+    (!finding.evidence.is_empty()).then_some(finding)
+}
+
 fn producer_memory(facts: &Facts) -> Option<Finding> {
     let cause = "Brokers use much of their memory to remember idempotent producers";
-    let mut finding = Finding::new(Warning, ResourceLimit, Subject::Cluster, cause).advice(
+    let finding = Finding::new(Warning, ResourceLimit, Subject::Cluster, cause).advice(
         "Find the applications that keep creating producers, and let them reuse one. Until then, add memory or lower \
          producer.id.expiration.ms. Keep it above the producers' delivery.timeout.ms, or a retry can repeat records.",
     );
-    finding.age_ms = facts.problem_age_ms(None, |one| one.kind() == Kind::ProducerMemory);
-    finding.evidence = evidence(facts, Kind::ProducerMemory);
-    (!finding.evidence.is_empty()).then_some(finding)
+    if_reported(facts, Kind::ProducerMemory, finding)
+}
+
+fn uncompactable_batches(facts: &Facts) -> Option<Finding> {
+    let cause = "Compaction cannot decode some batches, so it keeps their values and all later tombstones";
+    let finding = Finding::new(Notice, UncompactableBatch, Subject::Cluster, cause).advice(
+        "These batches are damaged, or decompress to more than 48 MiB. If max.message.bytes is above that, lower it. If the \
+         values must be erased, stop the producers, copy each key's last value to a new topic, and move the clients. Check \
+         the copy before you delete the old topic, because consumers cannot read damaged batches.",
+    );
+    if_reported(facts, Kind::UncompactableBatch, finding)
 }
 
 fn schema_id_conflict(facts: &Facts) -> Option<Finding> {

@@ -29,6 +29,10 @@ fn assert_finds(facts: &Facts, kind: FindingKind) {
 fn brokers_with_the_same_risk_share_a_finding() {
     assert_finds(&reported(Kind::KeptLogs), FindingKind::KeptLogs);
     assert_finds(
+        &reported(Kind::UncompactableBatch),
+        FindingKind::UncompactableBatch,
+    );
+    assert_finds(
         &reported(Kind::MissingProducers),
         FindingKind::MissingProducerState,
     );

@@ -36,9 +36,9 @@ pub(super) struct Filter {
     /// No earlier pass has covered the batches from this offset on.
     pub(super) first_dirty: Offset,
     pub(super) has_dropped_tombstones: bool,
-    /// Whether a batch could not be read completely. It may hold records that later tombstones delete, so these
+    /// The first batch that could not be read completely. It may hold records that later tombstones delete, so these
     /// tombstones are kept.
-    pub(super) has_unreadable_batch: bool,
+    pub(super) unreadable_batch: Option<Offset>,
     /// When the last of the tombstones that are kept expires.
     pub(super) tombstones_until_ms: i64,
     /// The epoch of the previous batch. The first batch of each epoch is kept, since a new replica learns epochs only
@@ -122,7 +122,7 @@ impl Filter {
         let header = &batch.header;
         let known = self.own_horizon(header);
         let expired = self.terms.may_drop_tombstones
-            && !self.has_unreadable_batch
+            && self.unreadable_batch.is_none()
             && known.is_some_and(|horizon| self.terms.has_passed(horizon));
         let horizon = known.unwrap_or_else(|| self.terms.new_horizon_ms());
         let (keys, mut dropped) = (&self.keys, false);
@@ -144,12 +144,15 @@ impl Filter {
             Ok(filtered) => filtered,
             Err(error) => {
                 tracing::debug!(offset = header.base_offset, %error, "cannot read a batch; it is kept unchanged");
-                self.has_unreadable_batch = true;
+                self.unreadable_batch.get_or_insert(header.base_offset);
                 return BatchRetention::Keep;
             }
         };
         self.has_dropped_tombstones |= dropped;
-        if let Some(horizon) = filtered.delete_horizon_ms.filter(|_| !self.has_unreadable_batch) {
+        if let Some(horizon) = filtered
+            .delete_horizon_ms
+            .filter(|_| self.unreadable_batch.is_none())
+        {
             self.tombstones_until_ms = self.tombstones_until_ms.max(horizon);
         }
         match filtered.retained {

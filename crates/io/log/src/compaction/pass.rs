@@ -53,13 +53,11 @@ impl Log {
         };
         let pass = Pass::new(self, control, cleanable.generation, memory.io_bytes);
         let mut leftovers = TemporaryFiles { of: Some(self) };
-        let end = pass.run(&cleanable, terms, memory)?;
+        let stats = pass.run(&cleanable, terms, memory)?;
         leftovers.of = None;
         Ok(CompactionStats {
-            bytes_read: pass.bytes_read.get(),
-            bytes_written: pass.bytes_written.get(),
             bytes_freed: before.saturating_sub(self.size_bytes()),
-            end,
+            ..stats
         })
     }
 
@@ -111,7 +109,7 @@ impl<'a> Pass<'a> {
         cleanable: &CleanableSegments,
         terms: &CompactionTerms,
         memory: CompactionMemory,
-    ) -> Result<Offset, CompactionError> {
+    ) -> Result<CompactionStats, CompactionError> {
         let keys = self.map_keys(cleanable, memory)?;
         let end = keys.end;
         let producers = self.log.state.lock().producers.clone();
@@ -125,7 +123,7 @@ impl<'a> Pass<'a> {
             terms: *terms,
             first_dirty: cleanable.first_dirty,
             has_dropped_tombstones: false,
-            has_unreadable_batch: false,
+            unreadable_batch: None,
             tombstones_until_ms: 0,
             epoch: LeaderEpoch::NONE,
         };
@@ -134,19 +132,18 @@ impl<'a> Pass<'a> {
         for group in groups(sources, u64::from(self.log.config().segment_bytes)) {
             self.rewrite(group, &mut filter)?;
         }
-        if filter.has_unreadable_batch {
-            tracing::warn!(
-                partition = %self.log.id(),
-                "cannot compact a batch that is damaged or decompresses to more than {} MiB, so it and all later tombstones are kept",
-                MAX_DECOMPRESSED_BYTES >> 20
-            );
-        }
         let cleaned = CleanerCheckpoint {
             end,
             tombstones_until_ms: filter.tombstones_until_ms,
         };
         self.log.record_cleaned(cleaned, self.generation);
-        Ok(end)
+        Ok(CompactionStats {
+            bytes_read: self.bytes_read.get(),
+            bytes_written: self.bytes_written.get(),
+            end,
+            unreadable_batch: filter.unreadable_batch,
+            ..CompactionStats::default()
+        })
     }
 
     /// Maps the latest offset of each key in the dirty part, or in as much of it as fits into the map.

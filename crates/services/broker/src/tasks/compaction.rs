@@ -1,6 +1,8 @@
 //! Log compaction: selects the logs that are due, dirtiest first, and compacts as many at once as there are cleaner
 //! threads (Kafka's `LogCleaner`).
 
+mod uncompactable_batches;
+
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fmt::Display;
 use std::sync::Arc;
@@ -24,6 +26,8 @@ use strom_types::{Mono, TopicIdPartition};
 use tokio::task::{Id, JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, error, info, warn};
+
+use self::uncompactable_batches::UncompactableBatches;
 
 /// Time until compaction of a failed log is retried.
 const UNCLEANABLE_FOR: Duration = Duration::from_secs(600);
@@ -177,11 +181,14 @@ struct CleanerLogs {
     uncleanable: HashMap<TopicIdPartition, Mono>,
     /// Since when logs that are left out of the backup keep tombstones for it.
     left_out: HashMap<TopicIdPartition, Mono>,
+    uncompactable: UncompactableBatches,
 }
 
 impl CleanerLogs {
     /// Finds the logs that are due.
     fn find_due(mut self, cleaner: &Cleaner) -> Self {
+        self.uncompactable
+            .prune(cleaner.context.risks(), &cleaner.partitions);
         // Older versions treat the gaps that compaction leaves as damage.
         if (cleaner.images)().feature_level() < COMPACTION_LEVEL || cleaner.context.expiry_clock().holds_all()
         {
@@ -239,6 +246,7 @@ impl CleanerLogs {
         let failure: &dyn Display = match outcome {
             Ok(Ok(stats)) => {
                 context.metrics().compacted(stats);
+                self.uncompactable.record_pass(context.risks(), partition, stats);
                 if stats.bytes_freed > 0 {
                     context.history().record_compaction((topic, key.partition));
                 }

@@ -164,7 +164,7 @@ fn check_of(kind: Kind) -> &'static str {
         | Kind::UnreadyNode
         | Kind::DegradedNode
         | Kind::NotChecked => "nodes",
-        Kind::ResourceLimit => "limits",
+        Kind::ResourceLimit | Kind::UncompactableBatch => "limits",
         Kind::ClockSkew => "clocks",
         Kind::FailedDirectory
         | Kind::UnusableLog
