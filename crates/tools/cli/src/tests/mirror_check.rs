@@ -143,6 +143,20 @@ async fn each_obstacle_changes_the_verdict_and_only_on_request_the_exit_code() {
 }
 
 #[tokio::test]
+async fn acls_that_the_source_has_revoked_are_named_but_are_no_obstacle() {
+    for (has_authorizer, has_acls, is_named) in
+        [(true, false, true), (true, true, false), (false, false, false)]
+    {
+        let (mut source, mut here) = (MirrorCluster::new("old"), MirrorCluster::new("new"));
+        (source.has_authorizer, source.has_acls, here.has_acls) = (has_authorizer, has_acls, true);
+        let ran = run("check old --require-ready", source, here).await;
+        assert_eq!(ran.code, ExitCode::Ok, "{}{}", ran.out, ran.err);
+        let names_the_acl = ran.out.contains("stay in force") && ran.out.contains("User:alice");
+        assert_eq!(names_the_acl, is_named, "{}", ran.out);
+    }
+}
+
+#[tokio::test]
 async fn a_check_of_some_topics_has_no_verdict_for_the_whole_source() {
     let mut source = MirrorCluster::new("old");
     source.topics.push(("clicks", 1));

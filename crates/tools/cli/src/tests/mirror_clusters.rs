@@ -62,6 +62,8 @@ pub(super) struct MirrorCluster {
     /// With their producer ids.
     pub(super) transactional_ids: Vec<(&'static str, i64)>,
     pub(super) has_acls: bool,
+    /// Matters only without `has_acls`.
+    pub(super) has_authorizer: bool,
     /// Refuses to describe ACLs and log directories.
     pub(super) is_restricted: bool,
     pub(super) lacking_apis: Vec<ApiKey>,
@@ -108,6 +110,7 @@ impl MirrorCluster {
             producers: Vec::new(),
             transactional_ids: Vec::new(),
             has_acls: false,
+            has_authorizer: false,
             is_restricted: false,
             lacking_apis: Vec::new(),
             group_level: 1,
@@ -228,6 +231,7 @@ impl MirrorCluster {
             ApiKey::DescribeShareGroupOffsets => call.reply(&self.start_offsets()),
             ApiKey::DescribeProducers => call.reply(&self.described_producers()),
             ApiKey::DescribeAcls if self.has_acls => security::answer(call),
+            ApiKey::DescribeAcls if self.has_authorizer => call.reply(&DescribeAclsResponse::default()),
             ApiKey::DescribeAcls => call.reply(&DescribeAclsResponse {
                 error_code: refusal(SECURITY_DISABLED),
                 ..Default::default()
@@ -327,6 +331,7 @@ impl MirrorCluster {
             partitions: vec![self.copy.clone()],
         });
         let mirror = DescribedMirror {
+            topics: self.mirrored.iter().map(|&name| name.into()).collect(),
             groups: self.selected_groups.iter().map(|&name| name.into()).collect(),
             source_cluster_id: Some("old".into()),
             forward_writes: self.forwards_writes,

@@ -45,3 +45,15 @@ async fn a_leader_that_hangs_does_not_prevent_a_failover() {
     assert!(ran.err.contains("mirror append-late old --all"), "{}", ran.err);
     assert_eq!(broker.count(ApiKey::AlterMirror), 1);
 }
+
+#[tokio::test]
+async fn a_failover_asks_for_a_review_of_the_acls_if_they_are_enforced() {
+    for has_acls in [true, false] {
+        let mut here = MirrorCluster::new("new");
+        (here.copy.state, here.has_acls) = (COPYING, has_acls);
+        let broker = FakeBroker::start(move |call| here.serve(call)).await;
+        let ran = strom(&broker.address, "mirror failover old --all --dry-run", "").await;
+        assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
+        assert_eq!(ran.err.contains("strom acl list"), has_acls, "{}", ran.err);
+    }
+}

@@ -1,5 +1,6 @@
 //! `strom mirror`: copies topics and groups from another Kafka cluster, and moves clients to this one.
 
+mod acl_plan;
 mod alter;
 mod append_late;
 mod check;

@@ -19,6 +19,7 @@ use strom_types::quantity;
 
 use self::obstacles::{CheckScope, Obstacle, ObstacleKind, Obstacles};
 use self::records::{CheckedTopic, compare_topics};
+use super::acl_plan::surplus_warning;
 use super::names::{NameFilter, TopicFilter};
 use super::source::{SourceArgs, SourceCluster, check_identity, foreign_internal_topics, is_internal};
 use crate::args::ConnectionArgs;
@@ -78,6 +79,8 @@ struct CheckLimits {
     unchecked_topics: usize,
     /// Groups of the source whose consumers only commit offsets.
     simple_groups: Vec<String>,
+    /// ACLs of the mirror's resources that only this cluster has.
+    surplus_acls: Vec<String>,
 }
 
 impl View for Report {
@@ -110,6 +113,7 @@ impl View for Report {
             let groups = named(&self.unchecked.simple_groups);
             lines.push(format!("note: check by hand where the consumers of these groups run, because they do not join: {groups}"));
         }
+        lines.extend(surplus_warning(&self.unchecked.surplus_acls));
         if self.is_ready {
             lines.extend([UNSEEN_CONSUMERS, UNCOMPARED_SETTINGS].map(str::to_owned));
         }
@@ -230,11 +234,12 @@ async fn examine(
     let outcome = registry::check(&scope, obstacles).await;
     obstacles.checked("the schema registry", outcome);
     let outcome = settings::check_acls(&scope, obstacles).await;
-    obstacles.checked("ACLs", outcome);
+    let surplus_acls = obstacles.checked("ACLs", outcome).unwrap_or_default();
     Ok(CheckLimits {
         internal_topics,
         unchecked_topics: count - views.len(),
         simple_groups,
+        surplus_acls,
     })
 }
 

@@ -15,8 +15,8 @@ use crate::kafka::consume::fetch::{FetchSettings, Fetcher};
 use crate::kafka::consume::offsets::{Offsets, stored_range};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 
-/// A failover does not wait longer for this check.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// A failover does not wait longer for a check.
+pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const RISK: &str = "These positions may be copied further than the connectors' output, which is then never produced \
                     again. Before you start the connectors here, set their offsets back to before the time in LAST COMPLETE";

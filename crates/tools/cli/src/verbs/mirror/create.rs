@@ -1,7 +1,6 @@
 //! `strom mirror create`: begins to copy another cluster.
 
 mod access;
-mod acl_plan;
 
 use clap::Args;
 use strom_operations::partition_names::named;

@@ -6,13 +6,17 @@ use strom_config::SCHEMAS_TOPIC;
 use strom_operations::mirror_status::{TopicStatus, state_of};
 use strom_types::quantity;
 
-use super::connect_offsets;
+use super::connect_offsets::{self, CHECK_TIMEOUT};
 use super::registry::registry_topic;
+use super::source::enforced_acls;
 use super::switch::{Switch, SwitchArgs, describe};
 use crate::exit::Error;
 use crate::kafka::Client;
 use crate::kafka::admin::mirrors::MirrorAction;
 use crate::output::{Block, Output, View, or_dash};
+
+const OLD_ACLS: &str = "note: ACLs are copied only when `strom mirror create` runs. Those that the source has added or \
+                        revoked since then may differ here. Review them with `strom acl list`";
 
 /// Make copies ordinary topics without the source cluster, with the records that are here
 ///
@@ -61,6 +65,10 @@ pub(super) async fn run(args: &FailoverArgs, client: &Client, output: &mut Outpu
     }
     for text in Box::pin(connect_offsets::warnings(client, switch.topics())).await {
         output.note(&text);
+    }
+    let acls = enforced_acls(&client.with_own_connections(CHECK_TIMEOUT)).await;
+    if !matches!(acls, Ok(None)) {
+        output.note(OLD_ACLS);
     }
     if args.switch.dry_run {
         return Ok(());

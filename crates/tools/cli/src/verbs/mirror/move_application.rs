@@ -148,7 +148,7 @@ impl ApplicationMove<'_> {
         if !args.back {
             // A new mirror does not list its topics yet.
             let views = self.source.client.all_topics().await?;
-            let selected = name_filter(&mirror.topics, &mirror.excluded_topics)?;
+            let selected = NameFilter::of_mirror(&mirror.topics, &mirror.excluded_topics)?;
             let names = views.into_iter().filter(|view| !is_internal(view));
             let names = names.map(|view| view.name);
             copied.extend(names.filter(|name| selected.selects(name) && !self.is_registry_topic(name)));
@@ -257,7 +257,7 @@ fn check_mirror(args: &MoveArgs, mirror: &DescribedMirror) -> Result<(), Error> 
             format!("the mirror {name} is a standby, so its groups start only after a failover"),
             "strom mirror alter makes it an ordinary mirror",
         )
-    } else if !name_filter(&mirror.groups, &mirror.excluded_groups)?.selects(group) {
+    } else if !NameFilter::of_mirror(&mirror.groups, &mirror.excluded_groups)?.selects(group) {
         (
             format!("the mirror {name} does not copy the group {group}"),
             "use a mirror whose --groups select it",
@@ -271,11 +271,6 @@ fn check_mirror(args: &MoveArgs, mirror: &DescribedMirror) -> Result<(), Error> 
         return Ok(());
     };
     Err(Error::failed(reason, hint))
-}
-
-fn name_filter<T: ToString>(included: &[T], excluded: &[T]) -> Result<NameFilter, Error> {
-    let texts = |patterns: &[T]| Vec::from_iter(patterns.iter().map(T::to_string));
-    NameFilter::new(&texts(included), &texts(excluded))
 }
 
 /// The names that the patterns select. A pattern without a match is misspelled, unless names are hidden.

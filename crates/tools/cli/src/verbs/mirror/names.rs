@@ -101,6 +101,12 @@ impl NameFilter {
         })
     }
 
+    /// From the patterns in the description of a mirror.
+    pub(super) fn of_mirror<T: ToString>(included: &[T], excluded: &[T]) -> Result<Self, Error> {
+        let texts = |patterns: &[T]| Vec::from_iter(patterns.iter().map(T::to_string));
+        Self::new(&texts(included), &texts(excluded))
+    }
+
     pub(super) fn selects(&self, name: &str) -> bool {
         self.filter.selects(name)
     }

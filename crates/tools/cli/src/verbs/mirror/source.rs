@@ -14,6 +14,7 @@ use strom_types::ErrorCode;
 
 use crate::args::{CLIENT_ID, ConnectionArgs};
 use crate::exit::Error;
+use crate::kafka::admin::groups::list_groups;
 use crate::kafka::admin::mirrors::{MIRROR_CHECKS_LEVEL, MIRRORS_LEVEL};
 use crate::kafka::admin::transactions::ListedTransaction;
 use crate::kafka::{Client, Deadline, KafkaError, Options, Properties, Target, TopicPartition, TopicView};
@@ -205,6 +206,24 @@ impl SourceCluster {
         })
     }
 
+    /// The topics, groups or transactional ids that the user may describe.
+    pub(super) async fn names(&self, kind: ResourceType) -> Result<BTreeSet<String>, KafkaError> {
+        Ok(match kind {
+            ResourceType::Topic => {
+                let topics = self.client.all_topics().await?;
+                topics.into_iter().map(|topic| topic.name).collect()
+            }
+            ResourceType::Group => {
+                let groups = list_groups(&self.client).await?;
+                groups.into_iter().map(|listed| listed.group).collect()
+            }
+            _ => {
+                let transactions = self.transactions().await?;
+                transactions.into_iter().map(|one| one.transactional_id).collect()
+            }
+        })
+    }
+
     /// The transactional ids that the user may describe.
     pub(super) async fn transactions(&self) -> Result<Vec<ListedTransaction>, KafkaError> {
         let request = ListTransactionsRequest::default();
@@ -329,9 +348,14 @@ async fn is_same_cluster(source: &Client, here: &Client) -> Result<bool, KafkaEr
 
 /// The ACLs of either cluster. Empty if it has no authorizer.
 pub(super) async fn acls(client: &Client) -> Result<BTreeSet<AclBinding>, KafkaError> {
+    Ok(enforced_acls(client).await?.unwrap_or_default())
+}
+
+/// `None` if the cluster has no authorizer.
+pub(super) async fn enforced_acls(client: &Client) -> Result<Option<BTreeSet<AclBinding>>, KafkaError> {
     match client.describe_acls(&AclFilter::default()).await {
-        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(BTreeSet::new()),
-        acls => Ok(acls?.into_iter().collect()),
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
+        acls => Ok(Some(acls?.into_iter().collect())),
     }
 }
 

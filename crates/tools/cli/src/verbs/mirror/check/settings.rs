@@ -4,11 +4,14 @@ use strom_config::{ConfigMap, SCHEMA_REGISTRY, SourceConfig, copy_configs, is_sc
 
 use super::obstacles::{CheckScope, ObstacleKind, Obstacles};
 use crate::changes::config_plan::or_empty;
+use crate::exit::Error;
 use crate::kafka::KafkaError;
 use crate::kafka::admin::acls::{AclSupport, name_of};
 use crate::kafka::admin::configs::ConfigEntry;
+use crate::verbs::mirror::acl_plan::AclScope;
 use crate::verbs::mirror::durability::lower_values;
-use crate::verbs::mirror::source::{acls, is_for};
+use crate::verbs::mirror::names::NameFilter;
+use crate::verbs::mirror::source::{acls, enforced_acls, is_for};
 
 pub(super) async fn check_configs(
     scope: &CheckScope<'_>,
@@ -82,9 +85,15 @@ pub(super) async fn check_durability(
     Ok(())
 }
 
-pub(super) async fn check_acls(scope: &CheckScope<'_>, obstacles: &mut Obstacles) -> Result<(), KafkaError> {
+/// Returns the mirror's ACLs that only this cluster has. They are no reason to keep the source.
+pub(super) async fn check_acls(
+    scope: &CheckScope<'_>,
+    obstacles: &mut Obstacles,
+) -> Result<Vec<String>, Error> {
     let user = scope.source.mirror_user(scope.here, &scope.mirror.name).await;
-    let of_source = acls(&scope.source.client).await?;
+    let Some(of_source) = enforced_acls(&scope.source.client).await? else {
+        return Ok(Vec::new());
+    };
     let of_here = acls(scope.here).await?;
     let support = AclSupport::fetch(scope.here).await?;
     for acl in of_source
@@ -94,5 +103,12 @@ pub(super) async fn check_acls(scope: &CheckScope<'_>, obstacles: &mut Obstacles
         let name = support.describe_refusal(acl).unwrap_or_else(|| name_of(acl));
         obstacles.add(ObstacleKind::AclsMissing, name);
     }
-    Ok(())
+    if of_here.is_subset(&of_source) {
+        return Ok(Vec::new());
+    }
+    let mirror = scope.mirror;
+    let topics = NameFilter::of_mirror(&mirror.topics, &mirror.excluded_topics)?;
+    let groups = NameFilter::of_mirror(&mirror.groups, &mirror.excluded_groups)?;
+    let selected = AclScope::fetch(scope.source, topics, groups).await?;
+    Ok(selected.surplus(&of_here, &of_source))
 }

@@ -4,20 +4,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
-use strom_operations::partition_names::named;
 use strom_security::acl::{AclBinding, ResourceType};
 use strom_types::quantity;
 
 use super::CreateArgs;
-use super::acl_plan::{AclScope, LocalResources, remove_refused};
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
 use crate::kafka::admin::acls::{AclSupport, name_of};
-use crate::kafka::admin::groups::list_groups;
 use crate::kafka::admin::mirrors::STANDBY_MIRRORS_LEVEL;
 use crate::kafka::admin::quotas::{QuotaEntity, USER};
 use crate::kafka::{Deadline, KafkaError};
 use crate::output::Output;
+use crate::verbs::mirror::acl_plan::{AclScope, LocalResources, remove_refused, surplus_warning};
 use crate::verbs::mirror::source::{
     SourceArgs, SourceCluster, acls, check_identity, cluster_id, find_mirror, is_for,
 };
@@ -139,13 +137,10 @@ impl<'a> AccessCopy<'a> {
             return Ok(0);
         }
         let scope = self.scope().await?;
-        let surplus = of_here.difference(&of_source).filter(|acl| scope.includes(acl));
-        let surplus = Vec::from_iter(surplus.map(name_of));
-        if self.is_repeated && !surplus.is_empty() {
-            output.note(&format!(
-                "warning: these ACLs stay in force here, although the source cluster does not have them: {}",
-                named(&surplus)
-            ));
+        if self.is_repeated
+            && let Some(warning) = surplus_warning(&scope.surplus(&of_here, &of_source))
+        {
+            output.note(&warning);
         }
         of_source.retain(|acl| !is_for(acl, self.mirror_user));
         let mut missing = scope.select(&of_source);
@@ -209,13 +204,9 @@ impl<'a> AccessCopy<'a> {
     }
 
     async fn scope(&self) -> Result<AclScope, CopyError> {
-        let listed = |kind| names(&self.source, kind);
-        Ok(AclScope {
-            topic_filter: self.args.copied.topic_filter()?,
-            group_filter: self.args.copied.group_filter()?,
-            topics: listed(ResourceType::Topic).await.map_err(CopyError::Source)?,
-            groups: listed(ResourceType::Group).await.map_err(CopyError::Source)?,
-        })
+        let copied = &self.args.copied;
+        let scope = AclScope::fetch(&self.source, copied.topic_filter()?, copied.group_filter()?);
+        scope.await.map_err(CopyError::Source)
     }
 
     async fn local_resources(&self, scope: &AclScope) -> Result<LocalResources, KafkaError> {
@@ -226,7 +217,7 @@ impl<'a> AccessCopy<'a> {
             ResourceType::TransactionalId,
         ] {
             if matches!(self.here.hides(kind).await, Ok(false))
-                && let Ok(names) = names(&self.here, kind).await
+                && let Ok(names) = self.here.names(kind).await
             {
                 local.0.insert(kind, names);
             }
@@ -272,24 +263,6 @@ impl<'a> AccessCopy<'a> {
         }
         Ok(missing.len())
     }
-}
-
-/// The topics, groups or transactional ids of a cluster.
-async fn names(cluster: &SourceCluster, kind: ResourceType) -> Result<BTreeSet<String>, KafkaError> {
-    Ok(match kind {
-        ResourceType::Topic => {
-            let topics = cluster.client.all_topics().await?;
-            topics.into_iter().map(|topic| topic.name).collect()
-        }
-        ResourceType::Group => {
-            let groups = list_groups(&cluster.client).await?;
-            groups.into_iter().map(|listed| listed.group).collect()
-        }
-        _ => {
-            let transactions = cluster.transactions().await?;
-            transactions.into_iter().map(|one| one.transactional_id).collect()
-        }
-    })
 }
 
 fn named_user(entity: &QuotaEntity) -> Option<&str> {

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strom_security::acl::{AclBinding, PatternType, Permission, ResourceType, WILDCARD};
 
+use super::names::NameFilter;
+use super::source::{SourceCluster, sample_name};
+use crate::kafka::KafkaError;
 use crate::kafka::admin::acls::{AclSupport, name_of};
-use crate::verbs::mirror::names::NameFilter;
-use crate::verbs::mirror::source::sample_name;
 
 /// What a mirror selects, and the names that its source has.
 pub(super) struct AclScope {
-    pub(super) topic_filter: NameFilter,
+    topic_filter: NameFilter,
     pub(super) group_filter: NameFilter,
-    pub(super) topics: BTreeSet<String>,
+    topics: BTreeSet<String>,
     pub(super) groups: BTreeSet<String>,
 }
 
@@ -21,8 +22,21 @@ pub(super) struct AclScope {
 pub(super) struct LocalResources(pub(super) BTreeMap<ResourceType, BTreeSet<String>>);
 
 impl AclScope {
+    pub(super) async fn fetch(
+        source: &SourceCluster,
+        topic_filter: NameFilter,
+        group_filter: NameFilter,
+    ) -> Result<Self, KafkaError> {
+        Ok(AclScope {
+            topic_filter,
+            group_filter,
+            topics: source.names(ResourceType::Topic).await?,
+            groups: source.names(ResourceType::Group).await?,
+        })
+    }
+
     /// Whether the ACL applies to a selected name. Any application may need those for other types of resources.
-    pub(super) fn includes(&self, acl: &AclBinding) -> bool {
+    fn includes(&self, acl: &AclBinding) -> bool {
         let (filter, names) = match acl.resource_type {
             ResourceType::Topic => (&self.topic_filter, &self.topics),
             ResourceType::Group => (&self.group_filter, &self.groups),
@@ -48,6 +62,27 @@ impl AclScope {
         included.sort_by_key(|acl| acl.permission != Permission::Deny);
         included
     }
+
+    /// The included ACLs that only this cluster has. The source may have revoked them, but they may also be this
+    /// cluster's own, so only the operator can remove them.
+    pub(super) fn surplus(
+        &self,
+        of_here: &BTreeSet<AclBinding>,
+        of_source: &BTreeSet<AclBinding>,
+    ) -> Vec<String> {
+        let surplus = of_here.difference(of_source).filter(|acl| self.includes(acl));
+        surplus.map(name_of).collect()
+    }
+}
+
+pub(super) fn surplus_warning(surplus: &[String]) -> Option<String> {
+    (!surplus.is_empty()).then(|| {
+        format!(
+            "warning: these ACLs stay in force here, although the source cluster does not have them. Keep those that this \
+             cluster needs. If the source has revoked one, remove it with `strom acl remove`:\n  {}",
+            surplus.join("\n  ")
+        )
+    })
 }
 
 impl LocalResources {
