@@ -16,6 +16,7 @@ mod messages;
 mod mirrors;
 mod reading;
 mod schemas;
+mod share_groups;
 mod single_sign_on;
 mod streams_groups;
 mod subjects;

@@ -3,3 +3,4 @@
 pub mod lag;
 pub mod offsets;
 pub mod reset;
+pub mod waiting_letters;

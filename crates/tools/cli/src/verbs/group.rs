@@ -6,7 +6,6 @@ mod describe;
 mod list;
 mod redrive;
 mod reset;
-mod waiting_letters;
 
 use clap::{Args, Subcommand};
 

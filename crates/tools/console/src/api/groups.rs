@@ -7,7 +7,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use strom_kafka_client::admin::groups::streams::{MemberTasks, SubtopologyView};
-use strom_kafka_client::admin::groups::{GroupView, delete_group, describe_group};
+use strom_kafka_client::admin::groups::{GroupView, SHARE, delete_group, describe_group};
 use strom_kafka_client::admin::share_groups::{store_offsets, stored_offsets};
 use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, TopicPartition};
@@ -17,6 +17,7 @@ use strom_operations::groups::lag::{
 use strom_operations::groups::reset::{
     ResetTo, leave_out_internal_topics, partitions_of_topics, reset_destinations,
 };
+use strom_operations::groups::waiting_letters::waiting_letter_warnings;
 use strom_types::{ErrorCode, Offset};
 
 use crate::app::App;
@@ -284,6 +285,8 @@ impl From<ResetTarget> for ResetTo {
 pub(super) struct ResetPlan {
     executed: bool,
     partitions: Vec<ResetPartition>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -319,6 +322,10 @@ pub(super) async fn reset(
         Some(selected) => select(client, selected).await?,
     };
     let destinations = reset_destinations(client, &keys, &before, to).await?;
+    let warnings = match kind {
+        SHARE => waiting_letter_warnings(client, &reset.group, |key| destinations.contains_key(key)).await,
+        _ => Vec::new(),
+    };
     if reset.execute {
         let offsets: Offsets = destinations
             .iter()
@@ -337,6 +344,7 @@ pub(super) async fn reset(
     Ok(Json(ResetPlan {
         executed: reset.execute,
         partitions: partitions.collect(),
+        warnings,
     }))
 }
 

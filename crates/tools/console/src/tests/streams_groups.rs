@@ -12,7 +12,7 @@ use super::{Browser, config};
 const GROUP_ID_NOT_FOUND: i16 = 69;
 
 /// The application `counts` is stopped. It has committed offset 1 of its input `orders` and of an internal topic.
-fn answer(call: &Call) -> Answer {
+pub(super) fn answer(call: &Call) -> Answer {
     match call.key {
         ApiKey::Metadata => call.basics(&[("orders", 2), ("counts-repartition", 1)]),
         ApiKey::DescribeGroups => call.reply(&DescribeGroupsResponse {

@@ -1,9 +1,9 @@
 //! `strom group delete`: deletes groups and their offsets.
 
 use clap::Args;
+use strom_operations::groups::waiting_letters::waiting_letter_warnings;
 use strom_types::ErrorCode;
 
-use super::waiting_letters::warn_of_waiting_letters;
 use crate::args::GroupNames;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
@@ -28,7 +28,9 @@ pub(super) async fn run(args: &DeleteArgs, client: &Client, output: &mut Output)
     let names = args.groups.list();
     if args.yes || output.is_attended() {
         for name in &names {
-            warn_of_waiting_letters(client, name, |_| true, output).await;
+            for warning in waiting_letter_warnings(client, name, |_| true).await {
+                output.note(&warning);
+            }
         }
     }
     output.confirm(

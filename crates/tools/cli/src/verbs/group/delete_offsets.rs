@@ -1,8 +1,8 @@
 //! `strom group delete-offsets`: makes a share group forget topics.
 
 use clap::Args;
+use strom_operations::groups::waiting_letters::waiting_letter_warnings;
 
-use super::waiting_letters::warn_of_waiting_letters;
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
 use crate::kafka::admin::share_groups::delete_share_offsets;
@@ -38,7 +38,9 @@ pub(super) async fn run(args: &DeleteOffsetsArgs, client: &Client, output: &mut 
     let topics = args.topics.join(", ");
     if args.yes || output.is_attended() {
         let is_changed = |key: &TopicPartition| args.topics.iter().any(|topic| **topic == *key.topic);
-        warn_of_waiting_letters(client, group, is_changed, output).await;
+        for warning in waiting_letter_warnings(client, group, is_changed).await {
+            output.note(&warning);
+        }
     }
     output.confirm(
         &format!("to delete the offsets of group {group} in: {topics}"),

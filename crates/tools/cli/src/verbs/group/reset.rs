@@ -5,10 +5,10 @@ use serde::Serialize;
 use strom_operations::groups::reset::{
     ResetTo, leave_out_internal_topics, partitions_of_topics, reset_destinations,
 };
+use strom_operations::groups::waiting_letters::waiting_letter_warnings;
 use strom_operations::partition_names::named;
 use strom_types::{ErrorCode, Offset, quantity};
 
-use super::waiting_letters::warn_of_waiting_letters;
 use crate::args::partition_selection::{Selection, resolve};
 use crate::datetime::Timestamp;
 use crate::exit::Error;
@@ -169,7 +169,9 @@ pub(super) async fn run(args: &ResetArgs, client: &Client, output: &mut Output) 
         partitions: partitions.collect(),
     };
     if kind == Some(SHARE) {
-        warn_of_waiting_letters(client, group, |key| after.contains_key(key), output).await;
+        for warning in waiting_letter_warnings(client, group, |key| after.contains_key(key)).await {
+            output.note(&warning);
+        }
     }
     let is_asked = !args.yes && !args.dry_run && output.is_attended();
     if is_asked {

@@ -75,7 +75,9 @@ function actions(page, group) {
       group.members.length === 0 &&
       allowed(group.rights, "delete") &&
       confirmButton(page, "delete", "Delete", {
-        question: "Delete the group and its offsets?",
+        question: isShared(group)
+          ? "Delete the group and its offsets? Dead letters that are not written yet will be lost."
+          : "Delete the group and its offsets?",
         sure: "Delete",
         act: remove,
       }),

@@ -63,6 +63,7 @@ function resetForm(page, group) {
       ? notice("", "Select a position to preview the changes.")
       : !(busy && plan.error?.kind === "conflict") &&
           showPreview(plan, (plan) => h("h2", {}, summary(plan.partitions))),
+    plan?.value?.warnings?.map((warning) => notice("warn", visible(warning))),
     failureOf(page, "reset"),
     session.may_change &&
       h(
