@@ -3,8 +3,9 @@
 use strom_kafka_codec::ApiKey;
 use strom_kafka_codec::messages::describe_quorum_response::{PartitionData, ReplicaState, TopicData};
 use strom_kafka_codec::messages::list_config_resources_response::ConfigResource;
+use strom_kafka_codec::messages::streams_group_describe_response::{DescribedGroup, Member};
 use strom_kafka_codec::messages::{
-    DescribeQuorumResponse, ListConfigResourcesResponse, UpdateFeaturesResponse,
+    DescribeQuorumResponse, ListConfigResourcesResponse, StreamsGroupDescribeResponse, UpdateFeaturesResponse,
 };
 
 use super::fake_broker::FakeBroker;
@@ -68,6 +69,16 @@ async fn downgrade(old: i16, new: i16, quorum: DescribeQuorumResponse) -> String
             }],
             ..Default::default()
         }),
+        ApiKey::StreamsGroupDescribe => call.reply(&StreamsGroupDescribeResponse {
+            groups: vec![DescribedGroup {
+                members: vec![Member {
+                    instance_id: Some("first".into()),
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }],
+            ..Default::default()
+        }),
         _ => cluster.answer(call),
     })
     .await;
@@ -85,6 +96,7 @@ async fn a_downgrade_warns_only_of_the_levels_that_it_ends() {
         warnings.contains("strom trash purge --all") && !warnings.contains("level 8"),
         "{warnings}"
     );
+    assert!(warnings.contains("from their applications: app\n"), "{warnings}");
     let warnings = downgrade(9, 7, quorum(100, 60_000)).await;
     for text in [
         "Stop their members: app, jobs\n",

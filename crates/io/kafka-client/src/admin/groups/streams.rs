@@ -43,7 +43,7 @@ pub struct MemberTasks {
     pub target_standby: Vec<String>,
 }
 
-pub(super) async fn describe_streams(client: &Client, group: &str) -> Result<GroupView, KafkaError> {
+pub async fn describe_streams(client: &Client, group: &str) -> Result<GroupView, KafkaError> {
     let subject = format!("group {group}");
     let build = |_: i16, _: Deadline| StreamsGroupDescribeRequest {
         group_ids: vec![ByteStr::from(group.to_owned())],

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use crate::kafka::admin::cluster::describe_quorum;
 use crate::kafka::admin::configs::{ConfigEntry, Resource, ResourceKind};
+use crate::kafka::admin::groups::streams::{STREAMS, describe_streams};
 use crate::kafka::admin::groups::{SHARE, list_groups};
 use crate::kafka::{Client, Deadline, KafkaError, Target};
 use crate::output::Output;
@@ -24,6 +25,8 @@ Below level 10, the trash cannot be listed, restored or purged:
   Deleted topics lose their configs, their committed offsets and their tiered records.
   Other records stay until their deadlines. To erase them, first run: strom trash purge --all
   Stopped brokers will not apply earlier purges. Start them first.";
+
+const STATIC_STREAMS_MEMBERS_LEVEL: i16 = 10;
 
 /// The level of share groups, Streams groups and backups.
 const SHARE_GROUPS_LEVEL: i16 = 8;
@@ -43,6 +46,13 @@ pub(super) async fn warnings(old: i16, new: i16, client: &Client) -> Vec<String>
     let client = &client.with_own_connections(CHECK_TIMEOUT);
     let ends = |level: i16| new < level && level <= old;
     let mut warnings = Vec::from_iter(ends(TRASH_LEVEL).then(|| TRASH_WARNING.to_owned()));
+    if ends(STATIC_STREAMS_MEMBERS_LEVEL) {
+        warnings.extend(warning(
+            "Below level 10, static members of Streams groups cannot join, and 0.4 also stops those that are running. \
+             Remove group.instance.id from their applications",
+            static_streams_groups(client).await,
+        ));
+    }
     if ends(SHARE_GROUPS_LEVEL) {
         warnings.extend(warning(
             "Below level 8, share groups and Streams groups do not work. Stop their members",
@@ -102,9 +112,22 @@ async fn lagging_controllers(client: &Client) -> Result<Vec<i32>, KafkaError> {
 async fn running_groups(client: &Client) -> Result<Vec<String>, KafkaError> {
     let mut groups = list_groups(client).await?;
     groups.retain(|group| {
-        [SHARE, "streams"].contains(&group.group_type().as_str()) && group.has_members() != Some(false)
+        [SHARE, STREAMS].contains(&group.group_type().as_str()) && group.has_members() != Some(false)
     });
     Ok(groups.into_iter().map(|group| group.group).collect())
+}
+
+async fn static_streams_groups(client: &Client) -> Result<Vec<String>, KafkaError> {
+    let mut names = Vec::new();
+    for listed in list_groups(client).await? {
+        if listed.group_type() == STREAMS && listed.has_members() != Some(false) {
+            let members = describe_streams(client, &listed.group).await?.members;
+            if members.iter().any(|member| member.instance_id.is_some()) {
+                names.push(listed.group);
+            }
+        }
+    }
+    Ok(names)
 }
 
 /// Such as `share.isolation.level of group jobs`.
