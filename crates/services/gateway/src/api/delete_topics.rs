@@ -157,7 +157,8 @@ pub(super) fn pending_deletion(image: &Image, id: TopicId) -> Option<String> {
     };
     Some(format!(
         "The topic accepts no more records, and is deleted once the backup has a restore point with all its records. \
-         {obstacle} To delete it at once, set strom.backup.disable=true for the topic."
+         {obstacle} To delete it at once, set strom.backup.disable=true for the topic. The backup then lacks its \
+         records since the last restore point. They are only in the trash, if that has room."
     ))
 }
 

@@ -119,6 +119,7 @@ async fn a_deletion_that_waits_for_a_restore_point_is_explained() {
     let message = response.responses[0].error_message.as_deref().unwrap_or_default();
     assert_eq!(response.responses[0].error_code, 7, "{message}");
     assert!(message.contains("strom.backup.disable=true"), "{message}");
+    assert!(message.contains("The backup then lacks"), "{message}");
 }
 
 #[tokio::test]
