@@ -38,6 +38,10 @@ class Outage:
     def __str__(self) -> str:
         return f"{self.text} ({self.manner.text})"
 
+    def is_between_standbys(self, active: Node) -> bool:
+        """Controllers that are not active send each other no requests."""
+        return all(node[0] == "controller" and node != active for direction in self.directions for node in direction)
+
     def isolates(self, node: Node, peers: list[Node]) -> bool:
         """Whether this process can exchange nothing with these others."""
         both = {pair for peer in peers if peer != node for pair in ((node, peer), (peer, node))}

@@ -43,7 +43,7 @@ class NetworkFaults(Fault):
                     waiting_lanes.close()
                 with run.hitting(str(outage), outage.suspects) as self.impact:
                     self.impact.stops_processes = False
-                    self.disturb(outage, is_alone, repair_steps(rng, outage))
+                    self.disturb(outage, is_alone, outage.is_between_standbys(active), repair_steps(rng, outage))
                 time.sleep(AFTERMATH_S)
         finally:
             run.outage = None
@@ -64,7 +64,7 @@ class NetworkFaults(Fault):
     def links(self, directions: list[Direction]) -> list[Link]:
         return [self.run.nodes.link(*direction) for direction in directions]
 
-    def disturb(self, outage: Outage, is_alone: bool, steps: list[list[Direction]]) -> None:
+    def disturb(self, outage: Outage, is_alone: bool, is_unused: bool, steps: list[list[Direction]]) -> None:
         run, network, limit_s = self.run, self.run.options.network, self.run.options.pause_limit_s
         checks, packets_before = run.checks if is_alone else [], network.disturbed_packets
         network.disturb(self.links(outage.directions), outage.manner.treatment)
@@ -72,9 +72,10 @@ class NetworkFaults(Fault):
             period = Period(end=time.time() + max(SECONDS_MIN, 2 * limit_s) + self.rng.uniform(0, 4))
             time.sleep(limit_s)
             while time.time() < period.end:
-                # Some links are idle, such as the one between two controllers that are not active.
+                # Some links are idle. An unused one may still carry the keep-alives of an old connection.
                 for check in checks if network.disturbed_packets > packets_before else []:
-                    check.fault_lasts(self.impact)
+                    if not is_unused:
+                        check.fault_lasts(self.impact)
                     check.outage_lasts(outage)
                 time.sleep(1)
             period.end = time.time()
