@@ -2,6 +2,7 @@
 //! each leader uploads the records that are not in the object store yet, and one broker writes where all logs end.
 //! `strom-backup` has the formats and makes the decisions.
 
+mod backoff;
 mod cleanup;
 mod controller_stream;
 mod copies;
@@ -18,6 +19,7 @@ mod replaced_increments;
 mod retention;
 mod rollback;
 mod topic_deletions;
+mod unreadable_partitions;
 mod verification;
 mod writer;
 
@@ -37,7 +39,6 @@ use strom_types::{Offset, TopicIdPartition};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::AbortHandle;
-use tokio::time::Instant;
 
 use cleanup::CleanupState;
 use error::BackupError;
@@ -45,6 +46,7 @@ use first_point::FolderCheck;
 use hold::HeldPartitions;
 use rollback::RollbackCheck;
 use topic_deletions::DeletionChecks;
+use unreadable_partitions::UnreadablePartitions;
 
 pub use record_deletions::DeletableEnd;
 
@@ -86,8 +88,7 @@ struct State {
     held: Option<HeldPartitions>,
     /// The upload for the last restore point.
     upload: Option<AbortHandle>,
-    /// When the records of these partitions could not be read for an increment.
-    unreadable: BTreeMap<TopicIdPartition, Instant>,
+    unreadable: UnreadablePartitions,
     parts: CollectedParts,
     /// The first records that the last check could not read. Each leader gets its own in the reply to its next part.
     damaged: BTreeMap<TopicIdPartition, Offset>,
@@ -116,7 +117,7 @@ impl Backup {
             participant,
             held: None,
             upload: None,
-            unreadable: BTreeMap::new(),
+            unreadable: UnreadablePartitions::default(),
             parts: CollectedParts::default(),
             damaged: BTreeMap::new(),
             last: None,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use strom_backup::{CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
+use strom_broker_core::broker_context::BrokerContext;
 use strom_metadata::{Image, TopicImage};
 use strom_object_store::{DeletionReason, Error as StoreError, ErrorKind, ObjectInfo, ObjectStore};
 use strom_proto::v1::node_problem::Kind;
@@ -16,6 +17,7 @@ use strom_types::{ExpiryHold, MetadataOffset, TopicId, TopicIdPartition};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
+use super::backoff::Backoff;
 use super::error::BackupError;
 use super::part::is_newer_format;
 use super::replaced_increments::found_in_segments;
@@ -39,6 +41,18 @@ const DAMAGE_REPORTED: Duration = Duration::from_secs(150 * 60);
 pub(super) struct CleanupState {
     began_at: Option<Instant>,
     verification: Verification,
+    /// Until the known damage is checked again. `None` without damage.
+    recheck: Option<Backoff>,
+}
+
+impl CleanupState {
+    /// Call this after each check. The pause before the next one grows up to `interval`.
+    fn report_damage(&mut self, context: &BrokerContext, interval: Duration) {
+        let damage = self.verification.describe_damage();
+        self.recheck = damage.is_some().then(|| Backoff::after(self.recheck, interval));
+        let until = context.clock().mono() + DAMAGE_REPORTED;
+        context.risks().set_until(Kind::DamagedBackup, "", damage, until);
+    }
 }
 
 impl Backup {
@@ -69,9 +83,25 @@ impl Backup {
             if is_damaged {
                 this.inner.broker.metrics().backup_damaged();
             }
-            let (context, damage) = (this.inner.broker.context(), state.verification.describe_damage());
-            let until = context.clock().mono() + DAMAGE_REPORTED;
-            context.risks().set_until(Kind::DamagedBackup, "", damage, until);
+            state.report_damage(this.inner.broker.context(), interval);
+        });
+    }
+
+    /// Checks known damage again, also if another broker has become the writer. One wrong listing can look like damage.
+    pub(super) fn recheck_damage_if_due(&self, newest: RestorePointId) {
+        let (Ok(store), Ok(mut state)) = (self.store(), self.inner.cleanup.clone().try_lock_owned()) else {
+            return;
+        };
+        if !state.recheck.is_some_and(Backoff::has_ended) {
+            return;
+        }
+        let (context, reader) = (self.inner.broker.context().clone(), store.reader());
+        let interval = store.storage.limits.cleanup_interval;
+        store.runtime.spawn(async move {
+            if let Err(error) = state.verification.recheck(&reader, newest).await {
+                debug!(%error, "cannot check the damage of the backup again");
+            }
+            state.report_damage(&context, interval);
         });
     }
 

@@ -140,6 +140,10 @@ impl Backup {
 
     /// The last restore point is stored or given up.
     fn begin_hold(&self, begin: &v1::BeginHold) {
+        // Both need the cleanup's lock. The rarer one comes first.
+        if let Some(stored) = begin.stored {
+            self.recheck_damage_if_due(stored.into());
+        }
         if let Some(oldest) = begin.oldest {
             self.follow_cleanup(oldest.into());
         }

@@ -27,8 +27,6 @@ use super::increments::IncrementsObject;
 /// How long to wait until high watermarks reach the ends of their partitions.
 const REPLICATION_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// A partition whose records could not be read is postponed for this time. Each attempt lets a restore point fail.
-const UNREADABLE_PAUSE: Duration = Duration::from_secs(300);
 const REPORT_MAX: Duration = Duration::from_secs(30);
 /// Large increments are divided among this many objects of each kind, if the process has this much memory for each.
 const OBJECTS_MAX: u64 = 4;
@@ -47,9 +45,10 @@ impl Backup {
         let (broker, mut partitions) = (&self.inner.broker, held.partitions);
         let allows_postponing = taken.allows_postponing;
         if allows_postponing {
-            let unreadable = &mut self.inner.state.lock().unreadable;
-            unreadable.retain(|_, at| at.elapsed() < UNREADABLE_PAUSE);
-            partitions.retain(|key, _| !unreadable.contains_key(key));
+            let state = &mut *self.inner.state.lock();
+            state
+                .unreadable
+                .postpone(&mut partitions, state.participant.stored());
         }
         let id = RestorePointId::from(taken.id.unwrap_or_default());
         let is_writer = BrokerId(taken.writer) == broker.id();
@@ -191,9 +190,11 @@ impl Backup {
             {
                 let (topic, key) = (partition.topic(), partition.key());
                 warn!(%topic, partition = key.partition, %error, "cannot read records for a restore point");
-                self.inner.state.lock().unreadable.insert(key, Instant::now());
+                let state = &mut *self.inner.state.lock();
+                state.unreadable.record_failure(key, state.participant.stored());
             }
             added?;
+            self.inner.state.lock().unreadable.record_success(partition.key());
             drop(end.compaction);
         }
         object.finish().await?;

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::ops::Range;
 
-use strom_backup::RestorePoint;
+use strom_backup::{RestorePoint, RestorePointId};
 use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
+use strom_object_store::ErrorKind;
 use strom_tasks::random_id;
 use strom_types::datetime::rfc3339;
-use strom_types::{Offset, TopicIdPartition, WallMs};
+use strom_types::{Offset, TopicIdPartition};
 use tracing::{debug, error};
 
 /// Partitions in one check. Each costs a listing, a manifest and one byte of a segment.
@@ -35,8 +36,8 @@ pub(super) struct Verification {
 /// The damage of the oldest or the newest restore point. It counts until a check finds that it is gone.
 #[derive(Clone, Default)]
 struct RestorePointDamage {
-    /// The time of the restore point that was checked last.
-    time: WallMs,
+    /// The restore point that was checked last.
+    id: Option<RestorePointId>,
     /// Why no partition can be restored.
     problem: Option<String>,
     partitions: BTreeMap<TopicIdPartition, PartitionDamage>,
@@ -128,7 +129,7 @@ impl Verification {
         let damaged = [&self.oldest, &self.newest]
             .into_iter()
             .filter(|known| known.first_problem().is_some());
-        let times = Vec::from_iter(damaged.map(|known| rfc3339(known.time.0))).join(" and in that of ");
+        let times = Vec::from_iter(damaged.filter_map(RestorePointDamage::time)).join(" and in that of ");
         (!times.is_empty()).then(|| format!("objects are missing or damaged in the restore point of {times}"))
     }
 
@@ -152,11 +153,31 @@ impl Verification {
         let mut is_damaged = false;
         for known in [&self.newest, &self.oldest] {
             if let Some(problem) = known.first_problem() {
-                error!(time = rfc3339(known.time.0), %problem, "a restore point cannot be restored completely; run strom backup verify");
+                error!(time = known.time(), %problem, "a restore point cannot be restored completely; run strom backup verify");
                 is_damaged = true;
             }
         }
         is_damaged
+    }
+
+    /// Checks only the known damage. That of the oldest restore point ends when another broker's cleanup has deleted it.
+    pub(super) async fn recheck(
+        &mut self,
+        backup: &Backup,
+        newest: RestorePointId,
+    ) -> Result<(), BackupError> {
+        if let Some(id) = self.oldest.id.filter(|_| self.oldest.first_problem().is_some()) {
+            match backup.restore_point(id).await {
+                Ok(oldest) => self.check_oldest(backup, &oldest, None).await,
+                Err(BackupError::Store(error)) if error.kind() == ErrorKind::NotFound => {
+                    self.oldest = RestorePointDamage::default();
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let newest = backup.restore_point(newest).await?;
+        self.newest.check(backup, &newest, None, &mut self.sample).await;
+        Ok(())
     }
 
     async fn check_oldest(&mut self, backup: &Backup, oldest: &RestorePoint, skipped: Option<usize>) {
@@ -180,6 +201,10 @@ impl Verification {
 }
 
 impl RestorePointDamage {
+    fn time(&self) -> Option<String> {
+        self.id.map(|id| rfc3339(id.time.0))
+    }
+
     fn first_problem(&self) -> Option<&String> {
         let first = self.partitions.values().next();
         self.problem.as_ref().or(first.map(|damage| &damage.problem))
@@ -193,7 +218,7 @@ impl RestorePointDamage {
         skipped: Option<usize>,
         sample: &mut RecordSample,
     ) {
-        self.time = point.id.time;
+        self.id = Some(point.id);
         self.replaceable.clear();
         let window = match skipped {
             Some(skipped) => window_of(&point.partitions, skipped),
@@ -266,7 +291,7 @@ mod tests {
 
     use strom_backup::{BackupFolder, BackupObjectId, MetadataCopy, PartitionEnd, RestorePointId};
     use strom_object_store::ObjectStore;
-    use strom_types::{MetadataOffset, TopicId};
+    use strom_types::{MetadataOffset, TopicId, WallMs};
 
     use super::*;
 
@@ -333,6 +358,42 @@ mod tests {
                 .finds_damage(&backup, &repaired, Some(repaired.clone()))
                 .await
         );
+        assert_eq!(checks.describe_damage(), None);
+    }
+
+    /// Has found that the only restore point is damaged.
+    async fn with_damage(backup: &Backup) -> (Verification, RestorePointId) {
+        let damaged = write_point(backup, 2, &[0]).await;
+        let mut checks = Verification {
+            skipped: Some(0),
+            checks_oldest: true,
+            ..Verification::default()
+        };
+        assert!(checks.finds_damage(backup, &damaged, Some(damaged.clone())).await);
+        (checks, damaged.id)
+    }
+
+    #[tokio::test]
+    async fn a_recheck_ends_the_report_only_if_the_damage_is_gone() {
+        let backup = Backup::new(ObjectStore::in_memory(), "c");
+        let (mut checks, damaged) = with_damage(&backup).await;
+        let intact = write_point(&backup, 3, &[]).await.id;
+        for newest in [damaged, intact] {
+            checks.recheck(&backup, newest).await.unwrap();
+            assert!(checks.describe_damage().is_some());
+        }
+        // The same restore point, as a right listing shows it.
+        write_point(&backup, 2, &[]).await;
+        checks.recheck(&backup, intact).await.unwrap();
+        assert_eq!(checks.describe_damage(), None);
+    }
+
+    #[tokio::test]
+    async fn a_recheck_ends_the_report_of_a_deleted_restore_point() {
+        let [before, after] = [(); 2].map(|()| Backup::new(ObjectStore::in_memory(), "c"));
+        let (mut checks, _) = with_damage(&before).await;
+        let intact = write_point(&after, 3, &[]).await.id;
+        checks.recheck(&after, intact).await.unwrap();
         assert_eq!(checks.describe_damage(), None);
     }
 }
