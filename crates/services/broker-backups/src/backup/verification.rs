@@ -7,7 +7,6 @@ use std::ops::Range;
 
 use strom_backup::{RestorePoint, RestorePointId};
 use strom_backup_reader::{Backup, BackupError, PartitionLog, PartitionLogs};
-use strom_object_store::ErrorKind;
 use strom_tasks::random_id;
 use strom_types::datetime::rfc3339;
 use strom_types::{Offset, TopicIdPartition};
@@ -160,23 +159,21 @@ impl Verification {
         is_damaged
     }
 
-    /// Checks only the known damage. That of the oldest restore point ends when another broker's cleanup has deleted it.
+    /// Checks only the known damage. A cleanup may have deleted the oldest restore point, whose successor usually needs the
+    /// same objects.
     pub(super) async fn recheck(
         &mut self,
         backup: &Backup,
         newest: RestorePointId,
     ) -> Result<(), BackupError> {
-        if let Some(id) = self.oldest.id.filter(|_| self.oldest.first_problem().is_some()) {
-            match backup.restore_point(id).await {
-                Ok(oldest) => self.check_oldest(backup, &oldest, None).await,
-                Err(BackupError::Store(error)) if error.kind() == ErrorKind::NotFound => {
-                    self.oldest = RestorePointDamage::default();
-                }
-                Err(error) => return Err(error),
-            }
-        }
         let newest = backup.restore_point(newest).await?;
         self.newest.check(backup, &newest, None, &mut self.sample).await;
+        if self.oldest.first_problem().is_some()
+            && let Some((id, _)) = backup.restore_points().await?.first()
+        {
+            let oldest = backup.restore_point(*id).await?;
+            self.check_oldest(backup, &oldest, None).await;
+        }
         Ok(())
     }
 
@@ -389,11 +386,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_recheck_ends_the_report_of_a_deleted_restore_point() {
-        let [before, after] = [(); 2].map(|()| Backup::new(ObjectStore::in_memory(), "c"));
-        let (mut checks, _) = with_damage(&before).await;
-        let intact = write_point(&after, 3, &[]).await.id;
-        checks.recheck(&after, intact).await.unwrap();
-        assert_eq!(checks.describe_damage(), None);
+    async fn the_damage_of_a_deleted_restore_point_remains_only_if_its_successor_has_it() {
+        for damaged in [&[0][..], &[]] {
+            let [before, after] = [(); 2].map(|()| Backup::new(ObjectStore::in_memory(), "c"));
+            let (mut checks, _) = with_damage(&before).await;
+            write_point(&after, 3, damaged).await;
+            let intact = write_point(&after, 4, &[]).await.id;
+            checks.recheck(&after, intact).await.unwrap();
+            assert_eq!(checks.describe_damage().is_none(), damaged.is_empty());
+        }
     }
 }
