@@ -92,7 +92,7 @@ impl RestorePoint {
         );
         Ok(RestorePoint {
             id: head.id,
-            previous: found,
+            previous: previous.map(|previous| previous.id),
             position: head.position,
             metadata: head.metadata,
             interval: head.interval,
@@ -246,7 +246,7 @@ mod tests {
             ..end(7)
         };
         assert_eq!(next(false, Some(&first)).unwrap().partitions[&key(2)], outdated);
-        assert_eq!(next(false, Some(&first)).unwrap().previous, Some(first.id.index));
+        assert_eq!(next(false, Some(&first)).unwrap().previous, Some(first.id));
         assert_eq!(kept(&next(false, Some(&first)).unwrap()), [(7, 10)]);
         assert_eq!(next(false, None).unwrap().partitions[&key(2)].end, 0);
     }

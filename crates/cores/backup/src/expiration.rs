@@ -9,6 +9,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use strom_types::{MetadataOffset, TopicIdPartition, WallMs};
@@ -139,7 +140,7 @@ impl Expiry {
         candidates.filter(is_suitable).map(|point| point.id)
     }
 
-    /// The restore points to delete if `oldest` stays, oldest first.
+    /// The listed restore points to delete if `oldest` stays, oldest first.
     pub fn before(&self, oldest: RestorePointId) -> impl Iterator<Item = RestorePointId> + '_ {
         let ids = self.points.iter().map(|point| point.id);
         ids.take_while(move |id| id.index < oldest.index)
@@ -170,6 +171,47 @@ impl Expiry {
             not_in_segments: not_in_segments.min(MetadataOffset(young)),
             dead_ends: dead_ends.map(|point| point.id.index).collect(),
         }
+    }
+}
+
+/// The order in which restore points are deleted. Each goes after its predecessor, even if no listing has that one, so
+/// the remaining ones have no holes.
+#[derive(Debug)]
+pub struct ExpiredPoints {
+    /// The predecessors to look for.
+    indexes: Range<MetadataOffset>,
+    pending: BTreeSet<RestorePointId>,
+    known: BTreeSet<RestorePointId>,
+}
+
+impl ExpiredPoints {
+    /// `oldest` stays. `former` is the one that the last cleanup has left, if it is known.
+    pub fn new(expiry: &Expiry, former: Option<RestorePointId>, oldest: &RestorePoint) -> Self {
+        let known = BTreeSet::from_iter(expiry.before(oldest.id));
+        let mut points = ExpiredPoints {
+            indexes: former.map_or(MetadataOffset(0), |id| id.index)..oldest.id.index,
+            pending: known.clone(),
+            known,
+        };
+        points.add_predecessor(oldest);
+        points
+    }
+
+    /// The next one to read. It may be deleted already.
+    pub fn pop(&mut self) -> Option<RestorePointId> {
+        self.pending.pop_first()
+    }
+
+    /// Whether a restore point from [`pop`](Self::pop) must wait for its predecessor. It is then returned again later.
+    pub fn postpone(&mut self, point: &RestorePoint) -> bool {
+        let must_wait = self.add_predecessor(point);
+        self.pending.extend(must_wait.then_some(point.id));
+        must_wait
+    }
+
+    fn add_predecessor(&mut self, point: &RestorePoint) -> bool {
+        let previous = point.previous.filter(|id| self.indexes.contains(&id.index));
+        previous.is_some_and(|id| self.known.insert(id) && self.pending.insert(id))
     }
 }
 

@@ -29,7 +29,7 @@ pub use assembly::{
 };
 pub use composition::{CompositionError, RestorePointHead};
 pub use earlier_intervals::EarlierIntervals;
-pub use expiration::{Expiry, ExpiryTerms, NeededObjects, PIN_INTERVAL};
+pub use expiration::{ExpiredPoints, Expiry, ExpiryTerms, NeededObjects, PIN_INTERVAL};
 pub use held_log::{HeldLog, LogDetails, LogKind};
 pub use incomplete_times::IncompleteTimes;
 pub use increments::{INDEX_TAIL_BYTES, IncrementSection, IncrementsIndex};

@@ -25,7 +25,7 @@ const RESTORE_POINT: Format = Format {
 pub struct RestorePoint {
     pub id: RestorePointId,
     /// The restore point that this one continues. `None` if there is none, and in releases before 0.5.
-    pub previous: Option<MetadataOffset>,
+    pub previous: Option<RestorePointId>,
     /// Shows which run of the cluster has written it. `None` below feature level 10.
     pub position: Option<MetadataPosition>,
     /// The object with the metadata.
@@ -134,7 +134,7 @@ impl RestorePoint {
         RESTORE_POINT.encode(&v1::RestorePoint {
             index: self.id.index.get(),
             time_ms: self.id.time.0,
-            previous_index: self.previous.map(MetadataOffset::get),
+            previous: self.previous.map(Into::into),
             position: self.position.map(Into::into),
             metadata_index: self.metadata.get(),
             previous_until_ms: self.id.previous_until.map_or(0, |time| time.0),
@@ -173,7 +173,7 @@ impl RestorePoint {
                 time: WallMs(message.time_ms),
                 previous_until: (previous_until > 0).then_some(WallMs(previous_until)),
             },
-            previous: message.previous_index.map(MetadataOffset),
+            previous: message.previous.map(Into::into),
             position: message.position.map(Into::into),
             metadata: MetadataOffset(message.metadata_index),
             interval: Duration::from_millis(u64::try_from(message.interval_ms).unwrap_or(0)),
@@ -308,7 +308,11 @@ mod tests {
                 time: WallMs(1_797_861_790_000),
                 previous_until: Some(WallMs(1_797_861_780_000)),
             },
-            previous: Some(MetadataOffset(14)),
+            previous: Some(RestorePointId {
+                index: MetadataOffset(14),
+                time: WallMs(1_797_861_770_000),
+                previous_until: Some(WallMs(1_797_861_760_000)),
+            }),
             position: Some(MetadataPosition {
                 leadership: 3,
                 index: MetadataOffset(17),

@@ -129,7 +129,7 @@ impl Backup {
         let id = timeline.find(time)?;
         if let Some(next) = timeline.successor(id).filter(|_| time != Some(id.time)) {
             let previous = match self.restore_point(next).await {
-                Ok(next) => next.previous,
+                Ok(next) => next.previous.map(|previous| previous.index),
                 // A damaged restore point must not hide the one before it.
                 Err(error) if error.is_unreadable() => None,
                 Err(error) => return Err(error),

@@ -41,7 +41,7 @@ pub enum BackupError {
 
 impl BackupError {
     /// Whether an object does not exist. The cluster that writes the backup may have replaced it.
-    pub(crate) fn is_not_found(&self) -> bool {
+    pub fn is_not_found(&self) -> bool {
         matches!(self, BackupError::Store(error) if error.kind() == ErrorKind::NotFound)
     }
 

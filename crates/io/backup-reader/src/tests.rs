@@ -429,7 +429,10 @@ async fn a_time_is_refused_if_the_listing_lacks_its_restore_point() {
             time: WallMs(9_000),
             previous_until: Some(WallMs(8_000)),
         };
-        next.previous = previous.map(MetadataOffset);
+        next.previous = previous.map(|index| RestorePointId {
+            index: MetadataOffset(index),
+            ..next.id
+        });
         let name = backup.folder.name(next.id.into());
         backup.store.put(&name, next.encode().into()).await.unwrap();
         let found = backup.choose_point(Some(WallMs(5_000)), false).await;

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use strom_backup::{CopyFolder, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
+use strom_backup::{
+    CopyFolder, ExpiredPoints, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId,
+};
 use strom_broker_core::broker_context::BrokerContext;
 use strom_metadata::{Image, TopicImage};
 use strom_object_store::{DeletionReason, Error as StoreError, ErrorKind, ObjectInfo, ObjectStore};
@@ -98,7 +100,8 @@ impl Backup {
         let (context, reader) = (self.inner.broker.context().clone(), store.reader());
         let interval = store.storage.limits.cleanup_interval;
         store.runtime.spawn(async move {
-            if let Err(error) = state.verification.recheck(&reader, newest).await {
+            let oldest = context.backup_needs().read().oldest();
+            if let Err(error) = state.verification.recheck(&reader, newest, oldest).await {
                 debug!(%error, "cannot check the damage of the backup again");
             }
             state.report_damage(&context, interval);
@@ -133,7 +136,8 @@ impl Backup {
             return Ok(None);
         };
         // Restore points go first, so that each one that is listed has all of its objects.
-        let (first_expired, oldest) = delete_expired(store, &expiry).await?;
+        let former = context.backup_needs().read().oldest();
+        let (first_expired, oldest) = delete_expired(store, &expiry, former).await?;
         if let Some(oldest) = &oldest {
             context.backup_needs().write().advance(oldest);
             if (self.inner.images)().removed_topics().next().is_some() {
@@ -214,24 +218,26 @@ impl Backup {
 async fn delete_expired(
     store: &BackupStore,
     expiry: &Expiry,
+    former_oldest: Option<RestorePointId>,
 ) -> Result<(Option<RestorePoint>, Option<RestorePoint>), BackupError> {
     let Some(oldest) = first_readable(store, expiry.oldest_candidates().collect()).await? else {
         return Ok((None, None));
     };
-    let expired: Vec<RestorePointId> = expiry.before(oldest.id).collect();
-    let first_expired = first_readable(store, expired.clone()).await?;
-    for group in expired.chunks(DELETIONS_MAX) {
-        let names = group.iter().map(|id| store.folder().name((*id).into()));
-        match store
-            .storage
-            .requests()
-            .delete(names.collect(), DeletionReason::BackupExpired)
-            .await
-        {
+    let (mut expired, mut first_expired) = (ExpiredPoints::new(expiry, former_oldest, &oldest), None);
+    while let Some(id) = expired.pop() {
+        let point = match store.reader().restore_point(id).await {
+            Ok(point) if expired.postpone(&point) => continue,
+            Ok(point) => Some(point),
+            Err(error) if error.is_not_found() => continue,
+            Err(error) if error.is_unreadable() => None,
+            Err(error) => return Err(error.into()),
+        };
+        first_expired = first_expired.or_else(|| point.clone());
+        let (requests, name) = (store.storage.requests(), store.folder().name(id.into()));
+        match requests.delete(vec![name], DeletionReason::BackupExpired).await {
             Err(error) if error.kind() == ErrorKind::Locked => {
-                let first_left = first_readable(store, group.to_vec()).await?;
-                let is_suitable = |point: &RestorePoint| expiry.oldest_candidates().any(|id| id == point.id);
-                return Ok((first_expired, first_left.filter(is_suitable)));
+                let is_suitable = expiry.oldest_candidates().any(|candidate| candidate == id);
+                return Ok((first_expired, point.filter(|_| is_suitable)));
             }
             deleted => deleted?,
         }

@@ -112,6 +112,23 @@ fn window_of<T>(partitions: &BTreeMap<TopicIdPartition, T>, skipped: usize) -> B
     keys.take(PARTITIONS_MAX).copied().collect()
 }
 
+/// A listing may lack the oldest restore point, so it counts only if the `known` one has been deleted.
+async fn read_oldest(
+    backup: &Backup,
+    known: Option<RestorePointId>,
+) -> Result<Option<RestorePoint>, BackupError> {
+    if let Some(id) = known {
+        match backup.restore_point(id).await {
+            Err(error) if error.is_not_found() => {}
+            read => return read.map(Some),
+        }
+    }
+    match backup.restore_points().await?.first() {
+        Some((id, _)) => backup.restore_point(*id).await.map(Some),
+        None => Ok(None),
+    }
+}
+
 fn random() -> usize {
     usize::try_from(random_id().as_fields().0).unwrap_or(0)
 }
@@ -165,13 +182,13 @@ impl Verification {
         &mut self,
         backup: &Backup,
         newest: RestorePointId,
+        oldest: Option<RestorePointId>,
     ) -> Result<(), BackupError> {
         let newest = backup.restore_point(newest).await?;
         self.newest.check(backup, &newest, None, &mut self.sample).await;
         if self.oldest.first_problem().is_some()
-            && let Some((id, _)) = backup.restore_points().await?.first()
+            && let Some(oldest) = read_oldest(backup, oldest).await?
         {
-            let oldest = backup.restore_point(*id).await?;
             self.check_oldest(backup, &oldest, None).await;
         }
         Ok(())
@@ -376,12 +393,16 @@ mod tests {
         let (mut checks, damaged) = with_damage(&backup).await;
         let intact = write_point(&backup, 3, &[]).await.id;
         for newest in [damaged, intact] {
-            checks.recheck(&backup, newest).await.unwrap();
+            checks.recheck(&backup, newest, Some(damaged)).await.unwrap();
             assert!(checks.describe_damage().is_some());
         }
+        // A listing that begins with another restore point does not count.
+        write_point(&backup, 1, &[]).await;
+        checks.recheck(&backup, intact, Some(damaged)).await.unwrap();
+        assert!(checks.describe_damage().is_some());
         // The same restore point, as a right listing shows it.
         write_point(&backup, 2, &[]).await;
-        checks.recheck(&backup, intact).await.unwrap();
+        checks.recheck(&backup, intact, Some(damaged)).await.unwrap();
         assert_eq!(checks.describe_damage(), None);
     }
 
@@ -389,10 +410,10 @@ mod tests {
     async fn the_damage_of_a_deleted_restore_point_remains_only_if_its_successor_has_it() {
         for damaged in [&[0][..], &[]] {
             let [before, after] = [(); 2].map(|()| Backup::new(ObjectStore::in_memory(), "c"));
-            let (mut checks, _) = with_damage(&before).await;
+            let (mut checks, deleted) = with_damage(&before).await;
             write_point(&after, 3, damaged).await;
             let intact = write_point(&after, 4, &[]).await.id;
-            checks.recheck(&after, intact).await.unwrap();
+            checks.recheck(&after, intact, Some(deleted)).await.unwrap();
             assert_eq!(checks.describe_damage().is_none(), damaged.is_empty());
         }
     }

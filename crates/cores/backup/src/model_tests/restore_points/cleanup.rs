@@ -6,7 +6,9 @@ use std::time::Duration;
 use super::RETENTION;
 use crate::model_tests::partition::number_of;
 use crate::model_tests::world::World;
-use crate::{BackupObjectId, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId};
+use crate::{
+    BackupObjectId, ExpiredPoints, Expiry, ExpiryTerms, NeededObjects, RestorePoint, RestorePointId,
+};
 
 impl World {
     pub(super) fn expire(&mut self, broker: usize, newest: Arc<RestorePoint>) -> Option<()> {
@@ -21,11 +23,14 @@ impl World {
         let expiry = Expiry::new(listed.collect(), newest.id, terms)?;
         let read = |id: RestorePointId| self.points[&id].0.clone();
         let oldest = expiry.oldest_candidates().next().map(read);
-        let expired: Vec<_> = oldest
-            .iter()
-            .flat_map(|oldest| expiry.before(oldest.point.id))
-            .map(read)
-            .collect();
+        let mut expired = Vec::new();
+        if let Some(oldest) = &oldest {
+            let mut order = ExpiredPoints::new(&expiry, self.brokers[broker].needs.oldest(), &oldest.point);
+            while let Some(id) = order.pop() {
+                let written = self.points.get(&id).map(|(written, _)| written.clone());
+                expired.extend(written.filter(|written| !order.postpone(&written.point)));
+            }
+        }
         let first_expired = expired.first().cloned();
         for written in expired {
             let id = written.point.id;

@@ -35,49 +35,80 @@ fn locked_from(first: u32) -> ObjectStore {
     })
 }
 
+fn point(index: u32) -> RestorePoint {
+    RestorePoint {
+        position: None,
+        id: id(index),
+        previous: Some(id(index - 1)),
+        metadata: MetadataOffset(1),
+        interval: Duration::from_secs(1),
+        partitions: BTreeMap::new(),
+        kept_increments: Vec::new(),
+        incomplete_times: strom_backup::IncompleteTimes::default(),
+        earlier_intervals: strom_backup::EarlierIntervals::default(),
+    }
+}
+
+/// Stores the restore points 2 to 10, and deletes those before 8. Returns the new oldest one, and those that are left.
+async fn clean_up(bucket: ObjectStore, unlisted: &[u32]) -> (Option<RestorePointId>, Vec<RestorePointId>) {
+    let store = BackupStore {
+        storage: Arc::new(RemoteStorage::new(bucket, "c", RemoteLimits::default())),
+        runtime: Handle::current(),
+    };
+    for point in (2..=10).map(point) {
+        let name = store.folder().name(BackupObjectId::RestorePoint(point.id));
+        store
+            .storage
+            .store
+            .put(&name, point.encode().into())
+            .await
+            .unwrap();
+    }
+    let terms = ExpiryTerms {
+        retention: Duration::from_secs(2),
+        delay: Duration::ZERO,
+        now: id(10).time,
+        pinned: None,
+    };
+    let listed = (2..=10).filter(|index| !unlisted.contains(index)).map(id);
+    let expiry = Expiry::new(listed.map(|id| (id, id.time)).collect(), id(10), terms).unwrap();
+    let outcome = delete_expired(&store, &expiry, None).await;
+    let oldest = outcome.ok().and_then(|(_, oldest)| oldest).map(|point| point.id);
+    let left = store.reader().restore_points().await.unwrap();
+    (oldest, left.into_iter().map(|(id, _)| id).collect())
+}
+
+fn ids_from(first: u32) -> Vec<RestorePointId> {
+    (first..=10).map(id).collect()
+}
+
 #[tokio::test]
 async fn the_oldest_restore_point_advances_as_far_as_the_lock_allows() {
-    for (first_locked, expected) in [(2, 2), (5, 5), (10, 8)] {
-        let store = BackupStore {
-            storage: Arc::new(RemoteStorage::new(
-                locked_from(first_locked),
-                "c",
-                RemoteLimits::default(),
-            )),
-            runtime: Handle::current(),
-        };
-        for id in (2..=10).map(id) {
-            let point = RestorePoint {
-                position: None,
-                id,
-                metadata: MetadataOffset(1),
-                interval: Duration::from_secs(1),
-                partitions: BTreeMap::new(),
-                kept_increments: Vec::new(),
-                incomplete_times: strom_backup::IncompleteTimes::default(),
-                earlier_intervals: strom_backup::EarlierIntervals::default(),
-                previous: None,
-            };
-            let name = store.folder().name(BackupObjectId::RestorePoint(id));
-            store
-                .storage
-                .store
-                .put(&name, point.encode().into())
-                .await
-                .unwrap();
-        }
-        let terms = ExpiryTerms {
-            retention: Duration::from_secs(2),
-            delay: Duration::ZERO,
-            now: id(10).time,
-            pinned: None,
-        };
-        let listed = (2..=10).map(id).map(|id| (id, id.time)).collect();
-        let expiry = Expiry::new(listed, id(10), terms).unwrap();
-        let (_, oldest) = delete_expired(&store, &expiry).await.unwrap();
-        assert_eq!(oldest.map(|point| point.id), Some(id(expected)));
-        assert_eq!(store.reader().restore_points().await.unwrap()[0].0, id(expected));
+    for (first_locked, oldest) in [(2, 2), (5, 5), (10, 8)] {
+        let outcome = clean_up(locked_from(first_locked), &[]).await;
+        assert_eq!(outcome, (Some(id(oldest)), ids_from(oldest)));
     }
+}
+
+#[tokio::test]
+async fn expired_restore_points_are_deleted_even_if_the_listing_lacks_them() {
+    for unlisted in [&[2][..], &[7], &[3, 4, 6], &[2, 3, 4, 5, 6, 7]] {
+        let outcome = clean_up(ObjectStore::in_memory(), unlisted).await;
+        assert_eq!(outcome, (Some(id(8)), ids_from(8)), "{unlisted:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_deletion_leaves_no_hole() {
+    let bucket = ObjectStore::in_memory().with_faults(|request| {
+        match request.kind == RequestKind::Delete && request.name.ends_with("04") {
+            true => Fault::Refused(StoreError::Denied {
+                cause: "policy".to_owned(),
+            }),
+            false => Fault::None,
+        }
+    });
+    assert_eq!(clean_up(bucket, &[3]).await, (None, ids_from(4)));
 }
 
 #[tokio::test]
@@ -102,18 +133,7 @@ async fn increments_stay_if_no_segment_has_their_records() {
         let index = IncrementsIndex { sections };
         backup.store().put(name, index.encode()).await.unwrap();
     }
-    let newest = RestorePoint {
-        position: None,
-        id: id(2),
-        previous: None,
-        metadata: MetadataOffset(1),
-        interval: Duration::from_secs(1),
-        partitions: BTreeMap::new(),
-        kept_increments: Vec::new(),
-        incomplete_times: strom_backup::IncompleteTimes::default(),
-        earlier_intervals: strom_backup::EarlierIntervals::default(),
-    };
     let objects = backup.store().list_all("i").await.unwrap();
-    assert_eq!(delete_replaced(&backup, &newest, objects).await.unwrap(), 1);
+    assert_eq!(delete_replaced(&backup, &point(2), objects).await.unwrap(), 1);
     assert!(backup.store().size("i/needed").await.is_ok());
 }
