@@ -356,6 +356,9 @@ class Check(Plugin):
     def start(self) -> None:
         """The workloads have started, and the faults follow."""
 
+    def outage_is_due(self) -> None:
+        """A network fault will be the only fault. It begins when this returns."""
+
     def fault_lasts(self, impact: Impact) -> None:
         """An operator must be able to see this fault by now. Called every second."""
 

@@ -5,6 +5,7 @@ import threading
 import time
 from collections import defaultdict
 
+from chaos.cluster import wait_for
 from chaos.everything import diagnosis_checker as checker
 from chaos.everything.backup import CommandFailed, strom
 from chaos.everything.checks import stale_answers
@@ -99,6 +100,14 @@ class Diagnosis(Check):
             lasting = [impact for impact in run.impacts if impact.period.start + NOTICE_S <= time.time() < impact.period.end]
             if lasting and self.has_waiting_client():
                 self.examine(lasting, is_required=False)
+
+    def outage_is_due(self) -> None:
+        """Earlier kills can make a true restart loop, which outlasts them by 30 s and would rank above the outage."""
+
+        def has_no_loop() -> bool:
+            return all(each["kind"] != "restart-loop" or each.get("is_event") for each in self.findings(self.run.nodes.all_gateways))
+
+        wait_for("no restart loop is reported", has_no_loop, DEADLINE_S, every=1)
 
     def fault_lasts(self, impact: Impact) -> None:
         self.examine([impact], is_required=True)

@@ -36,6 +36,8 @@ class NetworkFaults(Fault):
                 for lock in other_lanes:
                     waiting_lanes.enter_context(lock)
                 self.wait_until_healthy()
+                for check in run.checks if is_alone else []:
+                    check.outage_is_due()
                 active = wait_for("a controller is active", run.nodes.active_controller, DEADLINE_S)
                 run.outage = outage = draw(rng, {node: run.nodes.roles(node) for node in run.nodes.all}, active)
                 run.log(f"network: {outage}, {'alone' if is_alone else 'with other faults'}. {active[0]}-{active[1]} is active")
