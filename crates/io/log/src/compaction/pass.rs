@@ -47,7 +47,6 @@ impl Log {
         let Some(_turn) = self.compaction.try_lock() else {
             return Err(CompactionError::ConcurrentChange);
         };
-        let before = self.size_bytes();
         let Some(cleanable) = CleanableSegments::of(self, terms)? else {
             return Ok(CompactionStats::default());
         };
@@ -55,10 +54,7 @@ impl Log {
         let mut leftovers = TemporaryFiles { of: Some(self) };
         let stats = pass.run(&cleanable, terms, memory)?;
         leftovers.of = None;
-        Ok(CompactionStats {
-            bytes_freed: before.saturating_sub(self.size_bytes()),
-            ..stats
-        })
+        Ok(stats)
     }
 
     /// Records how far the log is compacted.
@@ -110,6 +106,7 @@ impl<'a> Pass<'a> {
         terms: &CompactionTerms,
         memory: CompactionMemory,
     ) -> Result<CompactionStats, CompactionError> {
+        let bytes_before = self.log.size_bytes();
         let keys = self.map_keys(cleanable, memory)?;
         let end = keys.end;
         let producers = self.log.state.lock().producers.clone();
@@ -140,9 +137,9 @@ impl<'a> Pass<'a> {
         Ok(CompactionStats {
             bytes_read: self.bytes_read.get(),
             bytes_written: self.bytes_written.get(),
+            bytes_freed: bytes_before.saturating_sub(self.log.size_bytes()),
             end,
             unreadable_batch: filter.unreadable_batch,
-            ..CompactionStats::default()
         })
     }
 
