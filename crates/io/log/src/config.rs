@@ -49,7 +49,7 @@ pub struct LogDirConfig {
     pub page_cache_bytes_max: u64,
     /// Limit for earlier producer states, which shorten truncations, for all logs together.
     pub recent_producers_bytes_max: usize,
-    /// Whether logs [lend](crate::LendingLog::lend) ranges of their files, and assume that the last process did.
+    /// Whether logs [lend](crate::LendingLog::lend) ranges of their files. Once a process has set it, the directory keeps it.
     pub lends_ranges: bool,
     /// Until `Trash::confirm_pins`, the trash evicts only to keep writes from failing.
     pub awaits_trash_pins: bool,

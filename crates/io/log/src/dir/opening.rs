@@ -1,5 +1,6 @@
 //! Opens a directory and the logs in it.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -29,6 +30,7 @@ use crate::storage::{DiskStorage, Storage, StorageLock};
 use crate::wal;
 
 pub(super) const LOCK_FILE: &str = ".lock";
+const LENDING_FILE: &str = ".lends";
 const LOCK_RETRY: Duration = Duration::from_millis(20);
 
 impl LogDir {
@@ -42,7 +44,7 @@ impl LogDir {
     pub fn open_on(
         storage: Arc<dyn Storage>,
         path: &Path,
-        config: LogDirConfig,
+        mut config: LogDirConfig,
         listener: Arc<dyn LogListener>,
     ) -> Result<Self, LogError> {
         storage
@@ -51,6 +53,7 @@ impl LogDir {
         let lock = lock(&*storage, path, Duration::from_millis(config.lock_wait_ms))?;
         let node = (config.node_id, config.directory_index);
         let meta = MetaProperties::open(&*storage, path, config.cluster_id.as_deref(), node)?;
+        config.lends_ranges = has_ever_lent(&*storage, path, config.lends_ranges);
         let marker = meta::take_clean_marker(&*storage, path)?;
         let checkpoint = read_checkpoint(&*storage, path, marker.map_or(0, |(_, seq)| seq))?;
         let is_damaged = checkpoint.is_none();
@@ -211,6 +214,19 @@ impl LogDir {
             .or_insert_with(|| Some(topic.into()));
         self.inner.logs.write().insert(id, log.clone());
         Ok(log)
+    }
+}
+
+/// Sockets can refer to lent bytes after their process has ended, so a file records the lending. It needs no sync,
+/// because a power failure ends the sockets too.
+fn has_ever_lent(storage: &dyn Storage, path: &Path, lends_now: bool) -> bool {
+    match storage.open(&path.join(LENDING_FILE), lends_now) {
+        Err(error) if error.kind() == ErrorKind::NotFound => lends_now,
+        Err(error) => {
+            tracing::warn!(%error, "cannot open the file {LENDING_FILE}");
+            true
+        }
+        Ok(_) => true,
     }
 }
 

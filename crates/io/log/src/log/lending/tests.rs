@@ -28,9 +28,13 @@ impl Lender {
     }
 
     fn on(storage: Arc<dyn Storage>, path: &Path) -> Self {
+        Self::open(storage, path, true)
+    }
+
+    fn open(storage: Arc<dyn Storage>, path: &Path, lends_ranges: bool) -> Self {
         let config = LogDirConfig {
             threads: false,
-            lends_ranges: true,
+            lends_ranges,
             disk_reserve_bytes: 0,
             wal_bytes_max: 0,
             ..LogDirConfig::default()
@@ -241,7 +245,7 @@ fn without_sendfile_lent_ranges_are_copied_and_no_more_are_lent() {
 
 #[test]
 fn a_truncation_changes_neither_sent_nor_unsent_bytes() {
-    for restarts in [false, true] {
+    for lends_after_restart in [None, Some(true), Some(false)] {
         let temporary = tempfile::tempdir().unwrap();
         let mut lender = Lender::on_disk(temporary.path());
         lender.append([10_000; 10], 1);
@@ -250,9 +254,10 @@ fn a_truncation_changes_neither_sent_nor_unsent_bytes() {
         let before = bytes_of(&chunk);
         let (socket, mut consumer) = UnixStream::pair().unwrap();
         let mut received = vec![0; chunk.file.send(socket.as_fd(), chunk.rest.clone()).unwrap()];
-        if restarts {
+        if let Some(lends) = lends_after_restart {
             drop(lender);
-            lender = Lender::on_disk(temporary.path());
+            let storage = DiskStorage::open(temporary.path()).unwrap();
+            lender = Lender::open(Arc::new(storage), temporary.path(), lends);
         }
         assert_eq!(lender.log.mutate(Mutation::TruncateTo(5)).unwrap(), 4);
         lender.append([10_000; 10], 2);
