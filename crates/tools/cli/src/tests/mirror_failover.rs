@@ -26,6 +26,7 @@ async fn the_offsets_topic_of_connect_is_recognized_by_its_keys() {
         assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
         assert_eq!(ran.err.contains("Kafka Connect stores"), is_named, "{}", ran.err);
         assert!(!ran.err.contains("may store"), "{}", ran.err);
+        assert!(ran.err.contains("copied further than its output"), "{}", ran.err);
     }
 }
 

@@ -89,6 +89,7 @@ async fn groups_are_named_by_type() {
         "1 share group, with start offsets and group configs: jobs",
         "1 connect group",
         "only if the mirror's user has ClusterAction: jobs",
+        "finished records again if they return: jobs",
         "before you start them here: manual",
         "these share groups cannot start here: jobs",
         "share.delivery.count.limit must be less",

@@ -207,6 +207,20 @@ async fn no_mirror_is_created_if_its_ids_mean_other_schemas_here() {
 }
 
 #[tokio::test]
+async fn late_records_get_a_warning_if_their_ids_may_mean_other_schemas_here() {
+    for (own, is_warned) in [(ORDERS, false), (AUDIT, true)] {
+        let (mut source, mut here) = (clusters().0, MirrorCluster::with_registry("new", &[own]));
+        source.topics.push(("orders", 1));
+        here.topics.push(("orders", 1));
+        here.mirrored = vec!["orders"];
+        (here.copy.state, here.copy.promoted_offset) = (PROMOTED, 0);
+        let ran = run("append-late old --all --dry-run", source, here).await;
+        assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
+        assert_eq!(ran.err.contains("7 (audit-value)"), is_warned, "{}", ran.err);
+    }
+}
+
+#[tokio::test]
 async fn the_ids_of_a_deleted_topic_still_count() {
     for (highest_id, code) in [(0, ExitCode::Ok), (3, ExitCode::Failed)] {
         let mut here = MirrorCluster::with_registry("new", &[]);

@@ -7,6 +7,7 @@ use strom_types::{WallMs, quantity};
 
 use super::late_records::{LateStatus, survey};
 use super::names::TopicChoice;
+use super::schema_ids;
 use super::source::SourceArgs;
 use super::switch::describe;
 use crate::args::ConnectionArgs;
@@ -104,6 +105,11 @@ pub(super) async fn run(
             .iter_mut()
             .filter(|one| one.count.is_behind && one.problem.is_none()),
     );
+    if !due.is_empty()
+        && let Some(warning) = schema_ids::warning(&source.client, &here).await
+    {
+        output.note(&warning);
+    }
     if !args.dry_run && !due.is_empty() {
         let waiting: u64 = due.iter().map(|one| one.count.records).sum();
         let plan = format!(

@@ -15,20 +15,18 @@ use crate::kafka::consume::fetch::{FetchSettings, Fetcher};
 use crate::kafka::consume::offsets::{Offsets, stored_range};
 use crate::kafka::{Client, KafkaError, TopicPartition};
 
-/// A failover does not wait longer for a check.
-pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const RISK: &str = "These positions may be copied further than the connectors' output, which is then never produced \
                     again. Before you start the connectors here, set their offsets back to before the time in LAST COMPLETE";
 
 /// What a failover of these topics risks. An error here must not prevent a failover.
-pub(super) async fn warnings(client: &Client, topics: &[MirrorTopic]) -> Vec<String> {
+pub(super) async fn warnings(client: &Client, topics: &[MirrorTopic], limit: Duration) -> Vec<String> {
     let mut copies = Vec::from_iter(topics);
     copies.retain(|topic| !topic.partitions.iter().all(|one| state_of(one).is_writable()));
     let names = Vec::from_iter(copies.iter().map(|topic| topic.topic.to_string()));
     // On a shared connection, the failover would wait behind a request that has timed out.
-    let client = &client.with_own_connections(CHECK_TIMEOUT);
-    let deadline = Instant::now() + CHECK_TIMEOUT;
+    let client = &client.with_own_connections(limit);
+    let deadline = Instant::now() + limit;
     let request = Box::pin(client.topics_configs(&names, Some(&[CLEANUP_POLICY])));
     let configs = timeout_at(deadline, request).await.ok();
     let configs = configs.and_then(Result::ok).unwrap_or_default();

@@ -1,12 +1,14 @@
 //! `strom mirror failover`: makes copies ordinary topics without the source cluster.
 
+use std::time::Duration;
+
 use clap::Args;
 use serde::Serialize;
 use strom_config::SCHEMAS_TOPIC;
 use strom_operations::mirror_status::{TopicStatus, state_of};
 use strom_types::quantity;
 
-use super::connect_offsets::{self, CHECK_TIMEOUT};
+use super::connect_offsets;
 use super::registry::registry_topic;
 use super::source::enforced_acls;
 use super::switch::{Switch, SwitchArgs, describe};
@@ -15,6 +17,11 @@ use crate::kafka::Client;
 use crate::kafka::admin::mirrors::MirrorAction;
 use crate::output::{Block, Output, View, or_dash};
 
+/// A failover does not wait longer for a check.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+const MISSING_OUTPUT: &str = "note: a group's offsets may be copied further than its output, for example if the output's \
+                              topic has failed or is far behind. To produce that output again, reset the group to before \
+                              the time in LAST COMPLETE";
 const OLD_ACLS: &str = "note: ACLs are copied only when `strom mirror create` runs. Those that the source has added or \
                         revoked since then may differ here. Review them with `strom acl list`";
 
@@ -63,9 +70,10 @@ pub(super) async fn run(args: &FailoverArgs, client: &Client, output: &mut Outpu
     if let Some(text) = schemas_lag(&args.switch.mirror, client).await {
         output.note(&text);
     }
-    for text in Box::pin(connect_offsets::warnings(client, switch.topics())).await {
+    for text in Box::pin(connect_offsets::warnings(client, switch.topics(), CHECK_TIMEOUT)).await {
         output.note(&text);
     }
+    output.note(MISSING_OUTPUT);
     let acls = enforced_acls(&client.with_own_connections(CHECK_TIMEOUT)).await;
     if !matches!(acls, Ok(None)) {
         output.note(OLD_ACLS);

@@ -34,12 +34,29 @@ pub(super) async fn check(
              if no record here uses these ids, see \"Ids\" in docs/using/schema-registry.md",
         )),
         Err(reason) => {
-            output.note(&format!(
-                "warning: copied records may have ids that mean other schemas here. The ids cannot be compared: {reason}"
-            ));
+            output.note(&not_compared(&reason));
             output.confirm_at_terminal("to create: a mirror whose schema ids are not checked", yes)
         }
     }
+}
+
+/// For late records. After a failover, each cluster's registry may have given out ids that the other one does not know.
+pub(super) async fn warning(source: &Client, here: &Client) -> Option<String> {
+    match Box::pin(ambiguous_ids(Ok(source), here)).await {
+        Ok(ids) if ids.is_empty() => None,
+        Ok(ids) => Some(format!(
+            "warning: consumers will decode late records wrongly if they have one of these ids, which mean other schemas \
+             in the source cluster: {}",
+            named(&ids)
+        )),
+        Err(reason) => Some(not_compared(&reason)),
+    }
+}
+
+fn not_compared(reason: &str) -> String {
+    format!(
+        "warning: copied records may have ids that mean other schemas here. The ids cannot be compared: {reason}"
+    )
 }
 
 /// The ids with their subjects here, or why they are unknown. The source is needed only if this cluster has had schemas.

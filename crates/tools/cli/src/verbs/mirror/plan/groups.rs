@@ -95,7 +95,12 @@ pub(super) async fn plan(
             "the source lacks DescribeShareGroupOffsets, so these share groups begin at share.auto.offset.reset"
         }
     };
-    advice.note(text, by_type.get(SHARE).map(Vec::as_slice).unwrap_or_default());
+    let share_groups = by_type.get(SHARE).map(Vec::as_slice).unwrap_or_default();
+    advice.note(text, share_groups);
+    advice.note(
+        "only start offsets are copied back, so these share groups can get finished records again if they return",
+        share_groups,
+    );
     advise_on_members(here, groups, advice).await?;
     if !groups.is_empty() {
         let text = "deletions of groups and offsets are not copied; to read records again, reset the offsets instead";
