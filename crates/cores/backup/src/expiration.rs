@@ -21,6 +21,10 @@ use crate::restore_point::{PartitionEnd, RestorePoint};
 const SAMPLE_STEP_MIN: usize = 24;
 const SAMPLE_MAX: usize = 1_000;
 
+/// A cleanup deletes about one hour of restore points, plus this many. New pins and safe mode count only from the next one.
+const BACKLOG_MAX: usize = 5_000;
+const HOUR: Duration = Duration::from_secs(3_600);
+
 /// A cluster that restores from the backup writes a new pin at this interval.
 pub const PIN_INTERVAL: Duration = Duration::from_secs(3_600);
 /// A pin counts for this time, so the restoring cluster may be down for a while.
@@ -132,21 +136,21 @@ impl Expiry {
         };
         // A restore point before a younger one may still be on its way.
         let settled = self.count_older(self.terms.delay);
-        let candidates = self
-            .points
-            .iter()
-            .take(settled.min(expired + usize::from(follows_expired)))
-            .rev();
+        let count = settled.min(expired + usize::from(follows_expired));
+        let candidates = self.points.iter().take(count);
+        // The first suitable one at the limit is the best. A long run of dead ends can begin before it.
+        let limit = self.points.iter().filter(|point| point.age <= HOUR).count() + BACKLOG_MAX;
+        let candidates = candidates.clone().skip(limit).chain(candidates.take(limit).rev());
         candidates.filter(is_suitable).map(|point| point.id)
     }
 
     /// The listed restore points to delete if `oldest` stays, oldest first.
-    pub fn before(&self, oldest: RestorePointId) -> impl Iterator<Item = RestorePointId> + '_ {
+    fn before(&self, oldest: RestorePointId) -> impl Iterator<Item = RestorePointId> + '_ {
         let ids = self.points.iter().map(|point| point.id);
         ids.take_while(move |id| id.index < oldest.index)
     }
 
-    /// What is needed once the restore points [`before`](Self::before) `oldest` are deleted. `None`: all stay.
+    /// What is needed once the restore points before `oldest` are deleted. `None`: all stay.
     pub fn needed<'a>(
         &self,
         oldest: Option<&'a RestorePoint>,

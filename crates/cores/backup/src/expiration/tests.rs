@@ -289,3 +289,20 @@ fn a_pin_of_another_cluster_keeps_its_restore_point_for_a_day() {
     assert!(expiry.pin(MetadataOffset(40), WallMs(9_000)));
     assert_eq!(expiry.oldest_candidates().next(), Some(id(30, 20)));
 }
+
+#[test]
+fn a_backlog_is_spread_over_several_cleanups() {
+    // One restore point per second, for three hours. The last case has returned to second 10 at second 9,000.
+    for (previous, deleted) in [(8_999, 3_601 + BACKLOG_MAX), (10, 8_999)] {
+        let previous = |second| if second == 9_000 { previous } else { second - 1 };
+        let ids = Vec::from_iter((1..=10_800).map(|second| id(second * 1_000, previous(second) * 1_000)));
+        let newest = *ids.last().unwrap();
+        let terms = ExpiryTerms {
+            now: newest.time,
+            ..TERMS
+        };
+        let expiry = Expiry::new(ids.iter().map(|id| (*id, id.time)).collect(), newest, terms).unwrap();
+        let oldest = expiry.oldest_candidates().next().unwrap();
+        assert_eq!(expiry.before(oldest).count(), deleted);
+    }
+}

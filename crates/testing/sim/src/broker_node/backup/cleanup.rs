@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::mem::{replace, take};
 use std::time::Duration;
 
-use strom_backup::{Expiry, ExpiryTerms, RestorePoint, RestorePointId};
+use strom_backup::{ExpiredPoints, Expiry, ExpiryTerms, RestorePoint, RestorePointId};
 use strom_types::WallMs;
 
 use super::requests::BucketRequests;
@@ -19,7 +19,7 @@ const EXPIRY_DELAY: Duration = Duration::from_secs(4);
 enum CleanupStep {
     ListPoints,
     ReadOldest,
-    ReadExpired(Expiry),
+    OrderExpired(Expiry),
     DeletePoints(Expiry),
     DeleteObjects(Expiry),
     Done,
@@ -27,7 +27,10 @@ enum CleanupStep {
 
 pub(super) struct Cleanup {
     newest: RestorePoint,
+    former_oldest: Option<RestorePointId>,
     oldest: Option<RestorePoint>,
+    expired: Option<ExpiredPoints>,
+    first_expired: Option<RestorePoint>,
     step: CleanupStep,
     requests: BucketRequests,
     /// The answer to the last listing.
@@ -38,10 +41,13 @@ pub(super) struct Cleanup {
 }
 
 impl Cleanup {
-    fn new(newest: RestorePoint) -> Self {
+    fn new(newest: RestorePoint, former_oldest: Option<RestorePointId>) -> Self {
         Cleanup {
             newest,
+            former_oldest,
             oldest: None,
+            expired: None,
+            first_expired: None,
             step: CleanupStep::ListPoints,
             requests: BucketRequests::default(),
             listed: Vec::new(),
@@ -79,17 +85,18 @@ impl Cleanup {
                     return true;
                 };
                 self.candidates = expiry.oldest_candidates().collect();
-                CleanupStep::ReadExpired(expiry)
+                CleanupStep::OrderExpired(expiry)
             }
-            CleanupStep::ReadExpired(expiry) => {
+            CleanupStep::OrderExpired(expiry) => {
                 self.oldest = self.found.take();
-                self.candidates = self.expired(&expiry).into();
+                let order = |oldest| ExpiredPoints::new(&expiry, self.former_oldest, oldest);
+                self.expired = self.oldest.as_ref().map(order);
+                CleanupStep::DeletePoints(expiry)
+            }
+            CleanupStep::DeletePoints(expiry) if self.delete_next_point() => {
                 CleanupStep::DeletePoints(expiry)
             }
             CleanupStep::DeletePoints(expiry) => {
-                let expired = self.expired(&expiry).into_iter();
-                let names = expired.map(|id| ObjectName::Backup(id.into())).collect();
-                self.requests.push(BucketRequest::Delete(names));
                 self.requests.push(BucketRequest::List);
                 CleanupStep::DeleteObjects(expiry)
             }
@@ -115,14 +122,23 @@ impl Cleanup {
         Expiry::new(points.collect(), self.newest.id, terms)
     }
 
-    fn expired(&self, expiry: &Expiry) -> Vec<RestorePointId> {
-        let expired = self.oldest.iter().flat_map(|oldest| expiry.before(oldest.id));
-        expired.collect()
+    /// Deletes the restore point that was just read, and chooses the next one. Returns whether there is one.
+    fn delete_next_point(&mut self) -> bool {
+        let Some(expired) = &mut self.expired else {
+            return false;
+        };
+        if let Some(point) = self.found.take().filter(|point| !expired.postpone(point)) {
+            let name = ObjectName::Backup(point.id.into());
+            self.requests.push(BucketRequest::Delete(vec![name]));
+            self.first_expired.get_or_insert(point);
+        }
+        self.candidates.extend(expired.pop());
+        !self.candidates.is_empty()
     }
 
     fn unneeded(&self, expiry: &Expiry) -> Vec<ObjectName> {
         let needed = expiry.needed(self.oldest.as_ref(), &self.newest);
-        let replaced = needed.with_unneeded_copies(self.found.as_ref(), self.listed.len());
+        let replaced = needed.with_unneeded_copies(self.first_expired.as_ref(), self.listed.len());
         let is_unneeded = |name: &ObjectName| match name {
             ObjectName::Backup(object) => !needed.contain(object),
             ObjectName::Copy(key, copy) => replaced.contains(key) && !needed.contain_copy(*key, *copy),
@@ -142,7 +158,7 @@ impl BackupParticipant<'_> {
             .is_none_or(|at| now.since(at) >= CLEANUP_INTERVAL);
         if is_due && backup.cleanup.is_none() {
             backup.cleanup_began_at = Some(now);
-            backup.cleanup = Some(Cleanup::new(newest));
+            backup.cleanup = Some(Cleanup::new(newest, backup.needs.oldest()));
         }
     }
 
