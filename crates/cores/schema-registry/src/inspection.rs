@@ -65,6 +65,17 @@ impl Registry {
         self.ids().filter(is_ambiguous).collect()
     }
 
+    /// The versions of `source` whose ids are unknown here, or mean other schemas.
+    pub fn lacking_ids(&self, source: &Registry) -> Vec<VersionId> {
+        let is_lacking = |other: &VersionId| {
+            let id = (Context::parse(&other.context), other.id);
+            self.versions
+                .of_id(&id)
+                .all(|own| self.versions.guid(own) != other.guid)
+        };
+        source.ids().filter(is_lacking).collect()
+    }
+
     pub fn conflicting_ids(&self) -> Vec<IdConflict> {
         let describe = |id: &ContextId| {
             let subjects: BTreeSet<_> = self.versions.of_id(id).map(|version| &version.subject).collect();

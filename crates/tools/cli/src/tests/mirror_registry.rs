@@ -207,16 +207,16 @@ async fn no_mirror_is_created_if_its_ids_mean_other_schemas_here() {
 }
 
 #[tokio::test]
-async fn late_records_get_a_warning_if_their_ids_may_mean_other_schemas_here() {
-    for (own, is_warned) in [(ORDERS, false), (AUDIT, true)] {
-        let (mut source, mut here) = (clusters().0, MirrorCluster::with_registry("new", &[own]));
+async fn late_records_get_a_warning_if_this_registry_lacks_ids_of_the_source() {
+    for (own, is_warned) in [(&[ORDERS][..], false), (&[AUDIT], true), (&[], true)] {
+        let (mut source, mut here) = (clusters().0, MirrorCluster::with_registry("new", own));
         source.topics.push(("orders", 1));
         here.topics.push(("orders", 1));
         here.mirrored = vec!["orders"];
         (here.copy.state, here.copy.promoted_offset) = (PROMOTED, 0);
         let ran = run("append-late old --all --dry-run", source, here).await;
         assert_eq!(ran.code, ExitCode::Ok, "{}", ran.err);
-        assert_eq!(ran.err.contains("7 (audit-value)"), is_warned, "{}", ran.err);
+        assert_eq!(ran.err.contains("7 (orders-value)"), is_warned, "{}", ran.err);
     }
 }
 

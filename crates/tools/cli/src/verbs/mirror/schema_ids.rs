@@ -1,11 +1,13 @@
 //! Finds schema ids that would have two meanings once a mirror brings the source's records.
 
+use std::fmt::Display;
+
 use strom_config::SCHEMAS_TOPIC;
 use strom_operations::partition_names::named;
-use strom_schema_registry::Registry;
+use strom_schema_registry::{Registry, VersionId};
 use strom_types::ErrorCode;
 
-use super::registry::{load_registry, topic_of};
+use super::registry::{load_registry, registry_topic, topic_of};
 use super::source::SourceCluster;
 use crate::exit::Error;
 use crate::kafka::admin::schema_registry::registry_health;
@@ -40,17 +42,27 @@ pub(super) async fn check(
     }
 }
 
-/// For late records. After a failover, each cluster's registry may have given out ids that the other one does not know.
+/// For late records. The source's registry may have given out ids after its topic was last copied.
 pub(super) async fn warning(source: &Client, here: &Client) -> Option<String> {
-    match Box::pin(ambiguous_ids(Ok(source), here)).await {
+    match Box::pin(lacking_ids(source, here)).await {
         Ok(ids) if ids.is_empty() => None,
         Ok(ids) => Some(format!(
-            "warning: consumers will decode late records wrongly if they have one of these ids, which mean other schemas \
-             in the source cluster: {}",
+            "warning: these schema ids of the source cluster are unknown here, or mean other schemas: {}. Late records may \
+             have them; see \"Ids\" in docs/using/schema-registry.md",
             named(&ids)
         )),
         Err(reason) => Some(not_compared(&reason)),
     }
+}
+
+/// Empty if this cluster has no registry's topic.
+async fn lacking_ids(source: &Client, here: &Client) -> Result<Vec<String>, String> {
+    let topic = registry_topic(here).await.map_err(of_here)?;
+    let Some(own) = load_if_present(here, &topic).await.map_err(of_here)? else {
+        return Ok(Vec::new());
+    };
+    let ids = own.lacking_ids(&load_from_source(source, &topic).await?);
+    Ok(with_subjects(ids))
 }
 
 fn not_compared(reason: &str) -> String {
@@ -64,7 +76,6 @@ pub(super) async fn ambiguous_ids(
     source: Result<&Client, String>,
     here: &Client,
 ) -> Result<Vec<String>, String> {
-    let of_here = |error| format!("in this cluster: {error}");
     let health = registry_health(here).await.map_err(of_here)?;
     let topic = topic_of(health.as_ref());
     let highest_id = health.map_or(0, |health| health.highest_id);
@@ -73,16 +84,28 @@ pub(super) async fn ambiguous_ids(
     if own.is_none() && highest_id == 0 {
         return Ok(Vec::new());
     }
-    let source = source?;
-    for name in [topic.as_str(), SCHEMAS_TOPIC] {
+    let old = load_from_source(source?, &topic).await?;
+    Ok(match own {
+        Some(own) => with_subjects(own.ambiguous_ids(&old)),
+        // Records here may still carry them.
+        None => vec![format!("up to {highest_id} (their schemas are deleted)")],
+    })
+}
+
+fn with_subjects(ids: Vec<VersionId>) -> Vec<String> {
+    Vec::from_iter(ids.into_iter().map(|one| format!("{} ({})", one.id, one.subject)))
+}
+
+fn of_here(error: impl Display) -> String {
+    format!("in this cluster: {error}")
+}
+
+/// `topic` is that of this cluster's registry.
+async fn load_from_source(source: &Client, topic: &str) -> Result<Registry, String> {
+    for name in [topic, SCHEMAS_TOPIC] {
         let old = load_if_present(source, name).await;
         if let Some(old) = old.map_err(|error| format!("in the source cluster: {error}"))? {
-            let Some(own) = own else {
-                // Records here may still carry them.
-                return Ok(vec![format!("up to {highest_id} (their schemas are deleted)")]);
-            };
-            let ids = own.ambiguous_ids(&old).into_iter();
-            return Ok(ids.map(|own| format!("{} ({})", own.id, own.subject)).collect());
+            return Ok(old);
         }
     }
     Err(format!(
