@@ -1,6 +1,7 @@
 //! Deletes restore points that have expired, and then the objects that only they needed. The broker that writes the
 //! restore points does this.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -220,7 +221,7 @@ async fn delete_expired(
     expiry: &Expiry,
     former_oldest: Option<RestorePointId>,
 ) -> Result<(Option<RestorePoint>, Option<RestorePoint>), BackupError> {
-    let Some(oldest) = first_readable(store, expiry.oldest_candidates().collect()).await? else {
+    let Some(oldest) = choose_oldest(store, expiry).await? else {
         return Ok((None, None));
     };
     let (mut expired, mut first_expired) = (ExpiredPoints::new(expiry, former_oldest, &oldest), None);
@@ -243,6 +244,18 @@ async fn delete_expired(
         }
     }
     Ok((first_expired, Some(oldest)))
+}
+
+async fn choose_oldest(store: &BackupStore, expiry: &Expiry) -> Result<Option<RestorePoint>, BackupError> {
+    let mut candidates = Vec::from_iter(expiry.oldest_candidates());
+    match first_readable(store, candidates.clone()).await {
+        // Each cleanup of a backlog would fail at the same restore point, for example if a rule has archived the old ones.
+        Err(BackupError::Reader(error)) if error.is_unreadable() => {
+            candidates.sort_unstable_by_key(|id| Reverse(*id));
+            first_readable(store, candidates).await
+        }
+        found => found,
+    }
 }
 
 /// Deletes the increments whose records are found in segments. The others stay until their restore points expire.

@@ -49,13 +49,17 @@ fn point(index: u32) -> RestorePoint {
     }
 }
 
-/// Stores the restore points 2 to 10, and deletes those before 8. Returns the new oldest one, and those that are left.
-async fn clean_up(bucket: ObjectStore, unlisted: &[u32]) -> (Option<RestorePointId>, Vec<RestorePointId>) {
+/// Stores the restore points 2 to `last`, and keeps three. Returns the new oldest one, and those that are left.
+async fn clean_up(
+    bucket: ObjectStore,
+    last: u32,
+    unlisted: &[u32],
+) -> (Option<RestorePointId>, Vec<RestorePointId>) {
     let store = BackupStore {
         storage: Arc::new(RemoteStorage::new(bucket, "c", RemoteLimits::default())),
         runtime: Handle::current(),
     };
-    for point in (2..=10).map(point) {
+    for point in (2..=last).map(point) {
         let name = store.folder().name(BackupObjectId::RestorePoint(point.id));
         store
             .storage
@@ -67,11 +71,11 @@ async fn clean_up(bucket: ObjectStore, unlisted: &[u32]) -> (Option<RestorePoint
     let terms = ExpiryTerms {
         retention: Duration::from_secs(2),
         delay: Duration::ZERO,
-        now: id(10).time,
+        now: id(last).time,
         pinned: None,
     };
-    let listed = (2..=10).filter(|index| !unlisted.contains(index)).map(id);
-    let expiry = Expiry::new(listed.map(|id| (id, id.time)).collect(), id(10), terms).unwrap();
+    let listed = (2..=last).filter(|index| !unlisted.contains(index)).map(id);
+    let expiry = Expiry::new(listed.map(|id| (id, id.time)).collect(), id(last), terms).unwrap();
     let outcome = delete_expired(&store, &expiry, None).await;
     let oldest = outcome.ok().and_then(|(_, oldest)| oldest).map(|point| point.id);
     let left = store.reader().restore_points().await.unwrap();
@@ -85,7 +89,7 @@ fn ids_from(first: u32) -> Vec<RestorePointId> {
 #[tokio::test]
 async fn the_oldest_restore_point_advances_as_far_as_the_lock_allows() {
     for (first_locked, oldest) in [(2, 2), (5, 5), (10, 8)] {
-        let outcome = clean_up(locked_from(first_locked), &[]).await;
+        let outcome = clean_up(locked_from(first_locked), 10, &[]).await;
         assert_eq!(outcome, (Some(id(oldest)), ids_from(oldest)));
     }
 }
@@ -93,7 +97,7 @@ async fn the_oldest_restore_point_advances_as_far_as_the_lock_allows() {
 #[tokio::test]
 async fn expired_restore_points_are_deleted_even_if_the_listing_lacks_them() {
     for unlisted in [&[2][..], &[7], &[3, 4, 6], &[2, 3, 4, 5, 6, 7]] {
-        let outcome = clean_up(ObjectStore::in_memory(), unlisted).await;
+        let outcome = clean_up(ObjectStore::in_memory(), 10, unlisted).await;
         assert_eq!(outcome, (Some(id(8)), ids_from(8)), "{unlisted:?}");
     }
 }
@@ -108,7 +112,23 @@ async fn a_refused_deletion_leaves_no_hole() {
             false => Fault::None,
         }
     });
-    assert_eq!(clean_up(bucket, &[3]).await, (None, ids_from(4)));
+    assert_eq!(clean_up(bucket, 10, &[3]).await, (None, ids_from(4)));
+}
+
+#[tokio::test]
+async fn archived_restore_points_do_not_stall_a_backlog() {
+    let bucket = ObjectStore::in_memory().with_faults(|request| {
+        let is_old = request.name.rsplit('-').next() < Some("00000000000000008900");
+        match request.kind == RequestKind::Get && is_old {
+            true => Fault::Refused(StoreError::Archived {
+                name: request.name.to_owned(),
+                cause: "storage class".to_owned(),
+            }),
+            false => Fault::None,
+        }
+    });
+    let (oldest, left) = clean_up(bucket, 9_000, &[]).await;
+    assert_eq!((oldest, left.len()), (Some(id(8_998)), 3));
 }
 
 #[tokio::test]
