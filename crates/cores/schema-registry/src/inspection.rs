@@ -65,15 +65,19 @@ impl Registry {
         self.ids().filter(is_ambiguous).collect()
     }
 
-    /// The versions of `source` whose ids are unknown here, or mean other schemas.
+    /// The versions of `source` whose ids mean other schemas here, and then those whose ids are unknown.
     pub fn lacking_ids(&self, source: &Registry) -> Vec<VersionId> {
-        let is_lacking = |other: &VersionId| {
+        let own_guids = |other: &VersionId| {
             let id = (Context::parse(&other.context), other.id);
-            self.versions
-                .of_id(&id)
-                .all(|own| self.versions.guid(own) != other.guid)
+            Vec::from_iter(self.versions.of_id(&id).map(|own| self.versions.guid(own)))
         };
-        source.ids().filter(is_lacking).collect()
+        let mut lacking = Vec::from_iter(
+            source
+                .ids()
+                .filter(|other| !own_guids(other).contains(&other.guid)),
+        );
+        lacking.sort_by_cached_key(|other| own_guids(other).is_empty());
+        lacking
     }
 
     pub fn conflicting_ids(&self) -> Vec<IdConflict> {

@@ -17,8 +17,8 @@ use crate::kafka::{Client, KafkaError, TopicPartition};
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const RISK: &str = "These positions may be copied further than the connectors' output, which is then never produced \
-                    again. Before you start the connectors here, find the last copied record in each partition of their \
-                    output, and set their offsets back to the earliest input of these records";
+                    again. Before you start the connectors here, set each position back to one before which all output is \
+                    committed here. If that is unknown, delete the position";
 
 /// What a failover of these topics risks. An error here must not prevent a failover.
 pub(super) async fn warnings(client: &Client, topics: &[MirrorTopic], limit: Duration) -> Vec<String> {

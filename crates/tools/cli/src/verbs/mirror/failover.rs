@@ -20,9 +20,9 @@ use crate::output::{Block, Output, View, or_dash};
 /// A failover does not wait longer for a check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const MISSING_OUTPUT: &str = "note: a group's offsets may be copied further than its output, for example if the output's \
-                              topic has failed or is far behind. To produce that output again, find the last copied \
-                              record in each of its partitions, and reset the group to the earliest input of these \
-                              records. If a partition has no copied records, reset the group to the earliest offsets";
+                              topic has failed or is far behind. To produce that output again, set each partition of \
+                              the group back to an offset before which all output is committed here. If that is \
+                              unknown, use the earliest offset";
 const OLD_ACLS: &str = "note: ACLs are copied only when `strom mirror create` runs. Those that the source has added or \
                         revoked since then may differ here. Review them with `strom acl list`";
 

@@ -1,13 +1,11 @@
 //! Finds schema ids that would have two meanings once a mirror brings the source's records.
 
-use std::fmt::Display;
-
 use strom_config::SCHEMAS_TOPIC;
 use strom_operations::partition_names::named;
 use strom_schema_registry::{Registry, VersionId};
 use strom_types::ErrorCode;
 
-use super::registry::{load_registry, registry_topic, topic_of};
+use super::registry::{load_registry, topic_of};
 use super::source::SourceCluster;
 use crate::exit::Error;
 use crate::kafka::admin::schema_registry::registry_health;
@@ -55,14 +53,13 @@ pub(super) async fn warning(source: &Client, here: &Client) -> Option<String> {
     }
 }
 
-/// Empty if this cluster has no registry's topic.
 async fn lacking_ids(source: &Client, here: &Client) -> Result<Vec<String>, String> {
-    let topic = registry_topic(here).await.map_err(of_here)?;
-    let Some(own) = load_if_present(here, &topic).await.map_err(of_here)? else {
-        return Ok(Vec::new());
-    };
-    let ids = own.lacking_ids(&load_from_source(source, &topic).await?);
-    Ok(with_subjects(ids))
+    let own = OwnRegistry::load(here).await?;
+    match load_from_source(source, &own.topic).await? {
+        Some(old) => Ok(with_subjects(own.registry.lacking_ids(&old))),
+        None if own.has_had_schemas() => Err(own.absence_in_source()),
+        None => Ok(Vec::new()),
+    }
 }
 
 fn not_compared(reason: &str) -> String {
@@ -76,41 +73,62 @@ pub(super) async fn ambiguous_ids(
     source: Result<&Client, String>,
     here: &Client,
 ) -> Result<Vec<String>, String> {
-    let health = registry_health(here).await.map_err(of_here)?;
-    let topic = topic_of(health.as_ref());
-    let highest_id = health.map_or(0, |health| health.highest_id);
-    let own = load_if_present(here, &topic).await.map_err(of_here)?;
-    let own = own.filter(|own| own.version_count() > 0);
-    if own.is_none() && highest_id == 0 {
+    let own = OwnRegistry::load(here).await?;
+    if !own.has_had_schemas() {
         return Ok(Vec::new());
     }
-    let old = load_from_source(source?, &topic).await?;
-    Ok(match own {
-        Some(own) => with_subjects(own.ambiguous_ids(&old)),
+    let old = load_from_source(source?, &own.topic).await?;
+    let old = old.ok_or_else(|| own.absence_in_source())?;
+    Ok(match own.registry.version_count() {
         // Records here may still carry them.
-        None => vec![format!("up to {highest_id} (their schemas are deleted)")],
+        0 => vec![format!("up to {} (their schemas are deleted)", own.highest_id)],
+        _ => with_subjects(own.registry.ambiguous_ids(&old)),
     })
+}
+
+/// The registry of this cluster. It is empty if its topic is missing.
+struct OwnRegistry {
+    topic: String,
+    highest_id: i32,
+    registry: Registry,
+}
+
+impl OwnRegistry {
+    async fn load(here: &Client) -> Result<Self, String> {
+        let of_here = |error| format!("in this cluster: {error}");
+        let health = registry_health(here).await.map_err(of_here)?;
+        let topic = topic_of(health.as_ref());
+        let registry = load_if_present(here, &topic).await.map_err(of_here)?;
+        Ok(OwnRegistry {
+            topic,
+            highest_id: health.map_or(0, |health| health.highest_id),
+            registry: registry.unwrap_or_default(),
+        })
+    }
+
+    fn has_had_schemas(&self) -> bool {
+        self.registry.version_count() > 0 || self.highest_id != 0
+    }
+
+    fn absence_in_source(&self) -> String {
+        let topic = &self.topic;
+        format!("the source cluster has no topic {topic}, but may use a registry with another storage")
+    }
 }
 
 fn with_subjects(ids: Vec<VersionId>) -> Vec<String> {
     Vec::from_iter(ids.into_iter().map(|one| format!("{} ({})", one.id, one.subject)))
 }
 
-fn of_here(error: impl Display) -> String {
-    format!("in this cluster: {error}")
-}
-
 /// `topic` is that of this cluster's registry.
-async fn load_from_source(source: &Client, topic: &str) -> Result<Registry, String> {
+async fn load_from_source(source: &Client, topic: &str) -> Result<Option<Registry>, String> {
     for name in [topic, SCHEMAS_TOPIC] {
         let old = load_if_present(source, name).await;
         if let Some(old) = old.map_err(|error| format!("in the source cluster: {error}"))? {
-            return Ok(old);
+            return Ok(Some(old));
         }
     }
-    Err(format!(
-        "the source cluster has no topic {topic}, but may use a registry with another storage"
-    ))
+    Ok(None)
 }
 
 /// A topic that the user may not describe is an error.
