@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strom_proto::v1::node_description::State;
 use strom_proto::v1::node_problem::Kind;
 use strom_types::{TopicPartition, quantity};
 
 use super::catch_up::CatchUp;
+use super::restarts::RESTART_MS_MAX;
 use crate::facts::{Facts, PartitionFacts};
 use crate::finding::FindingKind::{
     NearlyFullDisk, NoLeader, NoQuorum, OutdatedLeader, ReplicasOutOfSync, Restarting, UnreachableAddress,
@@ -88,6 +90,15 @@ fn responsible_brokers(
     brokers
 }
 
+/// A broker leaves the ISR before it is fenced. After its restart, the last report may still be of the former process.
+/// A new active controller does not know that a broker was stopped.
+fn may_be_restarting(facts: &Facts, id: i32) -> bool {
+    match facts.broker_status(id) {
+        Some((node, _)) => node.state() == State::Stopped && node.reported_ms_ago < RESTART_MS_MAX,
+        None => facts.nodes.time_ms.is_some() && facts.nodes.observed_ms < RESTART_MS_MAX,
+    }
+}
+
 fn recent_uptime_ms(facts: &Facts, id: i32) -> Option<u64> {
     let (_, status) = facts.broker_status(id)?;
     Some(status.uptime_ms).filter(|ms| *ms < CATCH_UP_MS_MAX)
@@ -114,8 +125,8 @@ fn deserted_leaders(facts: &Facts, findings: &[Finding]) -> BTreeMap<i32, BTreeS
     }
     let mut deserted: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
     for (id, leaders) in leaders_of {
-        let has_started = recent_uptime_ms(facts, id).is_some();
-        if let Some(&leader) = leaders.first().filter(|_| leaders.len() == 1 && !has_started) {
+        let is_expected = recent_uptime_ms(facts, id).is_some() || may_be_restarting(facts, id);
+        if let Some(&leader) = leaders.first().filter(|_| leaders.len() == 1 && !is_expected) {
             deserted.entry(leader).or_default().insert(id);
         }
     }
@@ -331,6 +342,10 @@ fn without_known_cause(facts: &Facts, broker: Option<i32>) -> Finding {
         .command(format!("strom broker describe {id}"))
     };
     let mut finding = match recent_uptime_ms(facts, id) {
+        _ if may_be_restarting(facts, id) => {
+            finding(Notice, Restarting, "are not in sync, and it may be restarting")
+                .advice("Wait until it is back and in sync before you stop another broker.")
+        }
         Some(uptime_ms) => finding(Notice, Restarting, "are catching up after its start")
             .evidence(format!("It has been running for {}.", duration(uptime_ms)))
             .advice("Wait until they are in sync before you stop another broker.")

@@ -96,6 +96,25 @@ fn a_failed_disk_is_the_cause_if_its_broker_has_stopped() {
 }
 
 #[test]
+fn a_stopped_broker_raises_no_warning_before_it_is_fenced() {
+    for (seconds, cause) in [
+        (
+            1,
+            "Notice: The replicas of broker 1 are not in sync, and it may be restarting",
+        ),
+        (120, "Warning: The replicas of broker 1 are not in sync"),
+    ] {
+        let mut facts = without_broker_1(State::Stopped, seconds, true);
+        facts.brokers.get_mut(&1).unwrap().is_up = true;
+        assert_eq!(causes(&facts), [cause]);
+        // The active controller has stopped together with it.
+        facts.nodes.nodes.remove(1);
+        (facts.nodes.time_ms, facts.nodes.observed_ms) = (Some(facts.now_ms), seconds * 1000);
+        assert_eq!(causes(&facts), [cause]);
+    }
+}
+
+#[test]
 fn replicas_of_a_running_broker_are_behind_for_a_reason() {
     let mut facts = without_replica_of_broker_1(true);
     assert_eq!(
