@@ -120,17 +120,22 @@ impl InventoryReport {
                 .as_ref()
                 .map(registry_facts),
         });
-        let took = clock.mono().since(began);
-        let kept = if report.gaps().next().is_some() || report.facts.brokers.len() < up.len() {
+        report.expires = clock.mono() + report.lifetime(clock.mono().since(began), up.len());
+        report
+    }
+
+    /// Timeouts make a fetch slow, so a report with errors must not be kept for as long as that of a large cluster.
+    fn lifetime(&self, took: Duration, brokers_up: usize) -> Duration {
+        let lacks_schemas = self.facts.registry.iter().any(|one| one.read_error.is_some());
+        let kept = if lacks_schemas || self.gaps().next().is_some() || self.facts.brokers.len() < brokers_up {
             took.saturating_mul(INCOMPLETE_KEPT_FACTOR)
-        } else if report.failures.is_empty() {
+        } else if self.failures.is_empty() {
             took.saturating_mul(KEPT_FACTOR)
         } else {
             // Refusals fill the audit log.
             KEPT_MAX
         };
-        report.expires = clock.mono() + kept.clamp(KEPT_MIN, KEPT_MAX);
-        report
+        kept.clamp(KEPT_MIN, KEPT_MAX)
     }
 
     fn or_failure<T: Default>(
@@ -261,5 +266,29 @@ fn registry_facts(health: &DescribeSchemaRegistryResponse) -> RegistryFacts {
             .as_deref()
             .filter(|_| !health.is_mirror)
             .map(str::to_owned),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_registry_that_could_not_be_read_is_asked_again_soon() {
+        for (read_error, seconds) in [(None, 250), (Some("no leader"), 20)] {
+            let health = DescribeSchemaRegistryResponse {
+                read_error: read_error.map(ByteStr::from_static),
+                ..Default::default()
+            };
+            let facts = Inventory {
+                registry: Some(registry_facts(&health)),
+                ..Inventory::default()
+            };
+            let report = InventoryReport {
+                facts: Arc::new(facts),
+                ..InventoryReport::default()
+            };
+            assert_eq!(report.lifetime(Duration::from_secs(5), 0).as_secs(), seconds);
+        }
     }
 }
