@@ -23,8 +23,13 @@ pub struct RawClient {
 
 impl RawClient {
     pub async fn connect(address: &str) -> Self {
+        Self::try_connect(address).await.expect("a listening gateway")
+    }
+
+    /// For a gateway that may have closed its ports, because no broker has answered for a while.
+    pub async fn try_connect(address: &str) -> std::io::Result<Self> {
         let first = address.split(',').next().unwrap_or(address);
-        Self::over(TcpStream::connect(first).await.expect("a listening gateway"))
+        TcpStream::connect(first).await.map(Self::over)
     }
 
     /// Connects from another local address.
