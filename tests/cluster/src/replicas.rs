@@ -27,10 +27,7 @@ pub fn broker(id: i32) -> Member {
 
 /// Returns the leader of partition 0 (-1 without one) and the ISR.
 pub async fn leader_and_isr(cluster: &Cluster, topic: &str) -> (i32, Vec<i32>) {
-    describe_replicas(RawClient::connect(&cluster.bootstrap()).await, topic).await
-}
-
-async fn describe_replicas(mut raw: RawClient, topic: &str) -> (i32, Vec<i32>) {
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     let partitions = describe_topic(&mut raw, topic, false).await.partitions;
     let partition = partitions.into_iter().next();
     partition.map_or((-1, Vec::new()), |first| (first.leader_id, first.isr_nodes))
@@ -39,8 +36,7 @@ async fn describe_replicas(mut raw: RawClient, topic: &str) -> (i32, Vec<i32>) {
 /// Waits until partition 0 has a leader and `replicas` in-sync replicas, and returns the leader.
 pub async fn wait_in_sync(cluster: &Cluster, topic: &str, replicas: usize) -> i32 {
     until("the replicas are in sync", || async {
-        let raw = RawClient::try_connect(&cluster.bootstrap()).await.ok()?;
-        let (leader, isr) = describe_replicas(raw, topic).await;
+        let (leader, isr) = leader_and_isr(cluster, topic).await;
         (leader >= 0 && isr.len() == replicas).then_some(leader)
     })
     .await

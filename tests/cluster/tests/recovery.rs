@@ -183,7 +183,14 @@ async fn an_empty_broker_that_reaches_empty_controllers_first_misleads_no_client
     cluster.kill_broker(1).await;
     cluster.restart_broker(1).await;
     cluster.wait_ready().await;
-    wait_in_sync(&cluster, TOPIC, BROKERS.into()).await;
+    // No broker has answered for a while, so the gateway may still step aside.
+    until("the gateway serves, and the replicas are in sync", || async {
+        let mut raw = RawClient::try_connect(&cluster.bootstrap()).await.ok()?;
+        let partitions = describe_topic(&mut raw, TOPIC, false).await.partitions;
+        let first = partitions.first()?;
+        (first.leader_id >= 0 && first.isr_nodes.len() == usize::from(BROKERS)).then_some(())
+    })
+    .await;
     assert_recovered(&cluster, 3).await;
 }
 
