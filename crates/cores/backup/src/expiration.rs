@@ -62,6 +62,8 @@ pub struct Expiry {
     /// When the object store received the newest one.
     store_time: WallMs,
     terms: ExpiryTerms,
+    /// About this many restore points are deleted at most.
+    deletions_max: usize,
 }
 
 impl Expiry {
@@ -99,6 +101,7 @@ impl Expiry {
         let mut points: Vec<ListedPoint> = points.collect();
         points.reverse();
         Some(Expiry {
+            deletions_max: points.iter().filter(|point| point.age <= HOUR).count() + BACKLOG_MAX,
             points,
             store_time,
             terms,
@@ -126,8 +129,10 @@ impl Expiry {
         let kept = self.terms.retention.saturating_add(self.terms.delay);
         let expired = self.count_older(kept);
         let follows_expired = self.points.get(expired).is_some_and(|first| {
-            let until = first.id.previous_until;
-            until.is_none_or(|until| self.terms.now.since(until) > kept)
+            first.id.previous_until.is_none_or(|until| {
+                let age_in_store = first.age.saturating_add(first.id.time.since(until));
+                age_in_store.min(self.terms.now.since(until)) > kept
+            })
         });
         let is_suitable = |point: &&ListedPoint| {
             !point.is_dead_end
@@ -139,9 +144,17 @@ impl Expiry {
         let count = settled.min(expired + usize::from(follows_expired));
         let candidates = self.points.iter().take(count);
         // The first suitable one at the limit is the best. A long run of dead ends can begin before it.
-        let limit = self.points.iter().filter(|point| point.age <= HOUR).count() + BACKLOG_MAX;
+        let limit = self.deletions_max;
         let candidates = candidates.clone().skip(limit).chain(candidates.take(limit).rev());
         candidates.filter(is_suitable).map(|point| point.id)
+    }
+
+    /// Moves on to later candidates, because the best one cannot be read. For example, a rule of the bucket has archived
+    /// the old restore points. Each cleanup would fail at the same one. Returns `false` if there are no later ones.
+    pub fn skip_unreadable(&mut self) -> bool {
+        let has_more = self.deletions_max < self.points.len();
+        self.deletions_max += BACKLOG_MAX;
+        has_more
     }
 
     /// The listed restore points to delete if `oldest` stays, oldest first.

@@ -97,6 +97,14 @@ fn restore_points_expire_after_the_retention_and_the_delay() {
 }
 
 #[test]
+fn a_wrong_clock_does_not_expire_unlisted_restore_points() {
+    let mut listed = listed();
+    listed.retain(|(id, _)| ![60, 70].contains(&id.index.get()));
+    let now = WallMs(9_000);
+    assert_eq!(oldest(listed, ExpiryTerms { now, ..TERMS }), Some(50));
+}
+
+#[test]
 fn one_wrong_clock_deletes_nothing_early_and_keeps_nothing_forever() {
     let now = WallMs(9_000);
     assert_eq!(
@@ -305,4 +313,20 @@ fn a_backlog_is_spread_over_several_cleanups() {
         let oldest = expiry.oldest_candidates().next().unwrap();
         assert_eq!(expiry.before(oldest).count(), deleted);
     }
+}
+
+#[test]
+fn unreadable_restore_points_are_skipped_in_steps() {
+    let ids = Vec::from_iter((1..=20_000).map(|second| id(second * 1_000, (second - 1) * 1_000)));
+    let newest = *ids.last().unwrap();
+    let terms = ExpiryTerms {
+        now: newest.time,
+        ..TERMS
+    };
+    let mut expiry = Expiry::new(ids.iter().map(|id| (*id, id.time)).collect(), newest, terms).unwrap();
+    let mut deleted = Vec::new();
+    while expiry.skip_unreadable() {
+        deleted.push(expiry.before(expiry.oldest_candidates().next().unwrap()).count());
+    }
+    assert_eq!(deleted, [13_601, 18_601, 19_998]);
 }

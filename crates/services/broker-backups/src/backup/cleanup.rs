@@ -1,7 +1,6 @@
 //! Deletes restore points that have expired, and then the objects that only they needed. The broker that writes the
 //! restore points does this.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -133,12 +132,12 @@ impl Backup {
     /// Returns the oldest restore point that is left, if it is known.
     async fn clean_up(&self, newest: &RestorePoint) -> Result<Option<RestorePoint>, BackupError> {
         let (store, context) = (self.store()?, self.inner.broker.context());
-        let Some((expiry, mut unneeded)) = self.expiry(store, newest.id).await? else {
+        let Some((mut expiry, mut unneeded)) = self.expiry(store, newest.id).await? else {
             return Ok(None);
         };
         // Restore points go first, so that each one that is listed has all of its objects.
         let former = context.backup_needs().read().oldest();
-        let (first_expired, oldest) = delete_expired(store, &expiry, former).await?;
+        let (first_expired, oldest) = delete_expired(store, &mut expiry, former).await?;
         if let Some(oldest) = &oldest {
             context.backup_needs().write().advance(oldest);
             if (self.inner.images)().removed_topics().next().is_some() {
@@ -218,7 +217,7 @@ impl Backup {
 /// if the bucket locks objects for longer than the backup keeps them.
 async fn delete_expired(
     store: &BackupStore,
-    expiry: &Expiry,
+    expiry: &mut Expiry,
     former_oldest: Option<RestorePointId>,
 ) -> Result<(Option<RestorePoint>, Option<RestorePoint>), BackupError> {
     let Some(oldest) = choose_oldest(store, expiry).await? else {
@@ -246,15 +245,15 @@ async fn delete_expired(
     Ok((first_expired, Some(oldest)))
 }
 
-async fn choose_oldest(store: &BackupStore, expiry: &Expiry) -> Result<Option<RestorePoint>, BackupError> {
-    let mut candidates = Vec::from_iter(expiry.oldest_candidates());
-    match first_readable(store, candidates.clone()).await {
-        // Each cleanup of a backlog would fail at the same restore point, for example if a rule has archived the old ones.
-        Err(BackupError::Reader(error)) if error.is_unreadable() => {
-            candidates.sort_unstable_by_key(|id| Reverse(*id));
-            first_readable(store, candidates).await
+async fn choose_oldest(
+    store: &BackupStore,
+    expiry: &mut Expiry,
+) -> Result<Option<RestorePoint>, BackupError> {
+    loop {
+        match first_readable(store, expiry.oldest_candidates().collect()).await {
+            Err(BackupError::Reader(error)) if error.is_unreadable() && expiry.skip_unreadable() => {}
+            found => return found,
         }
-        found => found,
     }
 }
 

@@ -75,8 +75,8 @@ async fn clean_up(
         pinned: None,
     };
     let listed = (2..=last).filter(|index| !unlisted.contains(index)).map(id);
-    let expiry = Expiry::new(listed.map(|id| (id, id.time)).collect(), id(last), terms).unwrap();
-    let outcome = delete_expired(&store, &expiry, None).await;
+    let mut expiry = Expiry::new(listed.map(|id| (id, id.time)).collect(), id(last), terms).unwrap();
+    let outcome = delete_expired(&store, &mut expiry, None).await;
     let oldest = outcome.ok().and_then(|(_, oldest)| oldest).map(|point| point.id);
     let left = store.reader().restore_points().await.unwrap();
     (oldest, left.into_iter().map(|(id, _)| id).collect())
