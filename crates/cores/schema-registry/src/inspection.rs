@@ -67,17 +67,18 @@ impl Registry {
 
     /// The versions of `source` whose ids mean other schemas here, and then those whose ids are unknown.
     pub fn lacking_ids(&self, source: &Registry) -> Vec<VersionId> {
-        let own_guids = |other: &VersionId| {
+        let (mut different, mut unknown) = (Vec::new(), Vec::new());
+        for other in source.ids() {
             let id = (Context::parse(&other.context), other.id);
-            Vec::from_iter(self.versions.of_id(&id).map(|own| self.versions.guid(own)))
-        };
-        let mut lacking = Vec::from_iter(
-            source
-                .ids()
-                .filter(|other| !own_guids(other).contains(&other.guid)),
-        );
-        lacking.sort_by_cached_key(|other| own_guids(other).is_empty());
-        lacking
+            let guids = Vec::from_iter(self.versions.of_id(&id).map(|own| self.versions.guid(own)));
+            if guids.is_empty() {
+                unknown.push(other);
+            } else if !guids.contains(&other.guid) {
+                different.push(other);
+            }
+        }
+        different.extend(unknown);
+        different
     }
 
     pub fn conflicting_ids(&self) -> Vec<IdConflict> {

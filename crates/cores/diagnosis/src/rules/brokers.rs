@@ -4,7 +4,7 @@ use strom_proto::v1::node_description::State;
 use strom_proto::v1::{NodeDescription, NodeStatus};
 
 use super::disks;
-use super::restarts::{RESTART_MS_MAX, restart_loop};
+use super::restarts::{RESTART_MS_MAX, restart_loop, was_just_stopped};
 use super::witnesses::{LostNode, MISSED_REPORT_MS};
 use crate::facts::Facts;
 use crate::finding::FindingKind::{BrokerDown, HangingBroker, Restarting};
@@ -71,11 +71,9 @@ fn down(facts: &Facts, id: i32, report: Option<(&NodeDescription, &NodeStatus)>)
             };
             lost.finding(facts, Failure, BrokerDown, &start)
         }
-        State::Stopped if age_ms < RESTART_MS_MAX => {
-            finding(Notice, Restarting, "was stopped, and may be restarting")
-                .evidence(format!("It began to shut down {ago} ago."))
-                .advice("Wait until it is back and in sync before you stop another broker.")
-        }
+        _ if was_just_stopped(node) => finding(Notice, Restarting, "was stopped, and may be restarting")
+            .evidence(format!("It began to shut down {ago} ago."))
+            .advice("Wait until it is back and in sync before you stop another broker."),
         State::Stopped => finding(Failure, BrokerDown, "is down, because it was stopped")
             .evidence(format!("It began to shut down {ago} ago."))
             .advice(start),

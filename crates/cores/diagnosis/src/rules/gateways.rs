@@ -5,7 +5,7 @@ use strom_proto::v1::client_problem::Kind;
 use strom_proto::v1::node_description::State;
 use strom_proto::v1::{NodeDescription, NodeStatus};
 
-use super::restarts::{RESTART_MS_MAX, restart_loop};
+use super::restarts::{restart_loop, was_just_stopped};
 use super::witnesses::{LostNode, is_reporting};
 use crate::facts::{AddressFault, Facts};
 use crate::finding::FindingKind::{
@@ -204,7 +204,7 @@ fn of_gateway(
     let finding = |severity, kind, problem: &str| {
         Finding::new(severity, kind, subject.clone(), format!("{title} {problem}"))
     };
-    let (age_ms, ago) = (node.reported_ms_ago, duration(node.reported_ms_ago));
+    let ago = duration(node.reported_ms_ago);
     let silence = format!("Its reports stopped {ago} ago.");
     let state = if fault.is_some() {
         node.state()
@@ -229,11 +229,9 @@ fn of_gateway(
             }
             finding
         }
-        (State::Stopped, _) if age_ms < RESTART_MS_MAX => {
-            finding(Notice, Restarting, "was stopped, and may be restarting")
-                .evidence(silence)
-                .advice("Nothing needs to be done if it was restarted or removed on purpose.")
-        }
+        _ if was_just_stopped(node) => finding(Notice, Restarting, "was stopped, and may be restarting")
+            .evidence(silence)
+            .advice("Nothing needs to be done if it was restarted or removed on purpose."),
         (State::Running, Some(_)) if status.uptime_ms < STARTED_MS_MAX => {
             finding(Notice, Restarting, "is starting")
                 .evidence(format!("It has been running for {}.", duration(status.uptime_ms)))

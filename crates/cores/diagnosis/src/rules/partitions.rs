@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_proto::v1::node_description::State;
 use strom_proto::v1::node_problem::Kind;
 use strom_types::{TopicPartition, quantity};
 
 use super::catch_up::CatchUp;
-use super::restarts::RESTART_MS_MAX;
+use super::restarts::{RESTART_MS_MAX, was_just_stopped};
 use crate::facts::{Facts, PartitionFacts};
 use crate::finding::FindingKind::{
     NearlyFullDisk, NoLeader, NoQuorum, OutdatedLeader, ReplicasOutOfSync, Restarting, UnreachableAddress,
@@ -94,7 +93,7 @@ fn responsible_brokers(
 /// A new active controller does not know that a broker was stopped.
 fn may_be_restarting(facts: &Facts, id: i32) -> bool {
     match facts.broker_status(id) {
-        Some((node, _)) => node.state() == State::Stopped && node.reported_ms_ago < RESTART_MS_MAX,
+        Some((node, _)) => was_just_stopped(node),
         None => facts.nodes.time_ms.is_some() && facts.nodes.observed_ms < RESTART_MS_MAX,
     }
 }

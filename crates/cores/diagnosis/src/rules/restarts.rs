@@ -14,6 +14,11 @@ const RESTARTS_MIN: usize = 3;
 /// After a run of this length, the loop is an event. That ends once the node has also run twice as long as before.
 const STABLE_MS_MIN: u64 = 30_000;
 
+/// Whether a node was stopped on purpose, and is still expected back.
+pub(super) fn was_just_stopped(node: &NodeDescription) -> bool {
+    node.state() == State::Stopped && node.reported_ms_ago < RESTART_MS_MAX
+}
+
 /// `name` starts a sentence.
 pub(super) fn restart_loop(
     name: &str,
