@@ -147,7 +147,10 @@ def run_release(image, note, setting):
         (name, test), = [(name, m) for (kind, name), m in pods.manifests.items() if kind == "Pod"]
         pods.run(name, test["spec"])
         note("the chart's own test passes (it produces and consumes a record)")
-        jobs = [(name, m) for (kind, name), m in pods.manifests.items() if kind == "Job"]
-        for name, job in jobs:
-            pods.run(name, job["spec"]["template"]["spec"])
-        note(f"{' and '.join(name for name, _ in jobs)} succeed without changes")
+        specs = {name: m["spec"]["template"]["spec"] for (kind, name), m in pods.manifests.items() if kind == "Job"}
+        # A job with a service account needs Kubernetes' API. The tests on Kubernetes run it.
+        jobs = {name: spec for name, spec in specs.items() if "serviceAccountName" not in spec}
+        assert jobs, f"all jobs have a service account: {list(specs)}"
+        for name, spec in jobs.items():
+            pods.run(name, spec)
+        note(f"{' and '.join(jobs)} succeed without changes")
