@@ -116,12 +116,13 @@ chaos: setup ## Inject faults into a cluster under load (40 minutes)
 	@scripts/setup-clients --chaos
 	@tests/chaos/run
 
-chaos-deletions: setup-prebuilt ## Test the trash under faults, and clusters that lack one safeguard (needs root)
+chaos-deletions: setup ## Test the trash under faults, and clusters that lack one safeguard (needs root)
+	@cargo build --release --locked --bin strom
 	@scripts/build --profile test --features strom/test-hooks
 	@scripts/setup-clients --chaos
-	@STROM_BIN=$(CURDIR)/target/debug/strom sh -ec 'for feature in careless nearly-full; do \
-	  tests/chaos/run everything --seeds 15 --seconds 8 --moments 1 --without network --with $$feature; done; \
-	  tests/chaos/run trash mutants'
+	@STROM_BIN=$(CURDIR)/target/release/strom sh -ec 'for feature in careless nearly-full; do \
+	  tests/chaos/run everything --seeds 15 --seconds 8 --moments 1 --without network --with $$feature; done'
+	@STROM_BIN=$(CURDIR)/target/debug/strom tests/chaos/run trash mutants
 
 drill: setup-prebuilt ## Cause 39 incidents and 3 pairs, and check the findings and their advice (about 40 minutes)
 	@scripts/build --profile test
