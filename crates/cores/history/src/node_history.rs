@@ -21,11 +21,16 @@ const LINK_PROBLEMS_MAX: usize = 64;
 /// More than the registry has.
 const KEYS_MAX: usize = 512;
 
-/// Stays the same when the node restarts.
+/// Usually stays the same when the node restarts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeName {
     Broker(i32),
-    Gateway { machine: String, addresses: Vec<String> },
+    Gateway {
+        machine: String,
+        addresses: Vec<String>,
+        /// Gateways behind a load balancer advertise the same addresses, and can share a machine.
+        admin_port: Option<String>,
+    },
 }
 
 impl NodeName {
@@ -33,6 +38,7 @@ impl NodeName {
         let gateway = || NodeName::Gateway {
             machine: status.machine.clone(),
             addresses: status.addresses.clone(),
+            admin_port: gateway_admin_port(status).map(str::to_owned),
         };
         status.broker_id.map_or_else(gateway, NodeName::Broker)
     }
@@ -89,14 +95,15 @@ impl NodeHistory {
         self.0.values().map(|node| node.describe(now)).collect()
     }
 
-    /// A gateway that returns with other addresses keeps its record. Two processes of a machine cannot have the same
-    /// admin port.
+    /// A gateway that returns keeps its record if it has the same addresses, or the same admin port.
     fn follow_new_address(&mut self, now: Mono, name: &NodeName, status: &NodeStatus) {
         let is_earlier_run = |node: &NodeRecord| {
             let port = gateway_admin_port(&node.status);
+            let is_similar = port == gateway_admin_port(status) || node.status.addresses == status.addresses;
             node.status.machine == status.machine
                 && port.is_some()
-                && port == gateway_admin_port(status)
+                && status.broker_id.is_none()
+                && is_similar
                 && node.state(now) != State::Running
         };
         let earlier = self.0.extract_if(.., |_, node| is_earlier_run(node)).next();
@@ -232,6 +239,26 @@ mod tests {
                 runs
             );
         }
+    }
+
+    #[test]
+    fn gateways_of_one_machine_can_advertise_the_same_address() {
+        let gateway = |incarnation: u8, admin_port: u16, is_stopping| NodeStatus {
+            addresses: vec!["balancer:9092".to_owned()],
+            admin_address: format!("0.0.0.0:{admin_port}"),
+            incarnation: vec![incarnation].into(),
+            is_stopping,
+            ..NodeStatus::default()
+        };
+        let mut nodes = NodeHistory::default();
+        nodes.record(at(0), 1, gateway(1, 9644, false));
+        nodes.record(at(0), 2, gateway(2, 9645, true));
+        // The second one returns with another admin port.
+        nodes.record(at(1), 3, gateway(3, 9646, false));
+        nodes.record(at(2), 1, gateway(1, 9644, false));
+        let described = nodes.describe(at(2));
+        let runs = Vec::from_iter(described.iter().map(|node| node.earlier_runs.len()));
+        assert_eq!(runs, [0, 1]);
     }
 
     #[test]

@@ -80,7 +80,7 @@ def names_in(finding: Finding) -> set[str]:
     """The kind, and the addresses, racks, nodes, disks and mirrors in the subject and the cause, such as `broker 1` for
     "brokers 0 and 1"."""
     text = f"{subject_of(finding)}; {finding['cause']}".lower()
-    names = {finding["kind"], *re.findall(r"\d+\.\d+\.\d+\.\d+|rack-\d+|disk of broker \d+|^mirror [^;]+", text)}
+    names = {finding["kind"], *re.findall(r"\d+\.\d+\.\d+\.\d+|admin port \d+|rack-\d+|disk of broker \d+|^mirror [^;]+", text)}
     for role, ids in re.findall(r"(broker|controller|node)s? (\d+(?:(?:, | and )\d+)*)(?!\.?\d)", text):
         names |= {f"{role} {number}" for number in re.findall(r"\d+", ids)}
     return names

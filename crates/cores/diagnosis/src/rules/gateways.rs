@@ -22,7 +22,7 @@ pub(super) const STARTED_MS_MAX: u64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct GatewaySummary {
-    /// Its address, or its machine if gateways share their address.
+    /// Its address, or its machine if gateways share their address. If they share both, with its admin port.
     pub name: String,
     pub machine: String,
     pub addresses: Vec<String>,
@@ -65,12 +65,17 @@ pub(super) fn gateway_name(facts: &Facts, status: &NodeStatus) -> String {
         let users = reports(facts).filter(|(_, other)| other.addresses.contains(address));
         users.count() == 1 && !address.starts_with("0.0.0.0:") && !address.starts_with("[::]:")
     };
-    status
-        .addresses
-        .iter()
-        .find(is_own)
-        .unwrap_or(&status.machine)
-        .clone()
+    if let Some(address) = status.addresses.iter().find(is_own) {
+        return address.clone();
+    }
+    let has_twin = reports(facts).any(|(_, other)| {
+        (&other.machine, &other.addresses) == (&status.machine, &status.addresses)
+            && other.admin_address != status.admin_address
+    });
+    match status.admin_address.rsplit_once(':').filter(|_| has_twin) {
+        Some((_, port)) => format!("{} (admin port {port})", status.machine),
+        None => status.machine.clone(),
+    }
 }
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {

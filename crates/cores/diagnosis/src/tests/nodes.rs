@@ -369,6 +369,19 @@ fn a_certificate_is_named_three_weeks_before_its_end() {
 }
 
 #[test]
+fn gateways_that_share_their_address_and_machine_are_named_by_their_admin_ports() {
+    let mut facts = healthy();
+    status(&mut facts, 3).machine = "host".to_owned();
+    facts.nodes.nodes.push(facts.nodes.nodes[3].clone());
+    facts.nodes.nodes[3].state = State::Stopped.into();
+    status(&mut facts, 3).admin_address = "10.0.0.1:9700".to_owned();
+    assert_eq!(
+        causes(&facts),
+        ["Notice: Gateway host (admin port 9700) was stopped, and may be restarting"]
+    );
+}
+
+#[test]
 fn the_refusals_of_all_gateways_add_up() {
     let mut facts = healthy();
     status(&mut facts, 3).client_problems.push(ClientProblem {
