@@ -7,7 +7,7 @@ use rdkafka::producer::Producer;
 use strom_cli::ExitCode;
 use strom_cluster::codes::NONE;
 use strom_cluster::raw::RawClient;
-use strom_cluster::replicas::wait_in_sync;
+use strom_cluster::replicas::{PREFERRED, broker, elect_leaders, wait_in_sync};
 use strom_cluster::requests::*;
 use strom_cluster::{PATIENCE, group, librdkafka, until};
 use strom_testkit::{Cluster, ClusterBuilder, Member, Wiring};
@@ -39,6 +39,14 @@ fn replicated() -> ClusterBuilder {
         .setting("min.insync.replicas", "2")
         .setting("offsets.topic.num.partitions", "1")
         .setting("transaction.state.log.num.partitions", "1")
+}
+
+fn tiered(builder: ClusterBuilder, store: &TempDir) -> ClusterBuilder {
+    let url = format!("file://{}", store.path().display());
+    builder
+        .setting("remote.log.storage.system.enable", "true")
+        .setting("strom.object.store.url", &url)
+        .setting("remote.log.manager.task.interval.ms", "100")
 }
 
 async fn entries(cluster: &Cluster, topic: &str) -> Vec<serde_json::Value> {
@@ -210,15 +218,7 @@ async fn a_committed_transaction_returns_although_it_overlaps_an_open_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tiered_topic_returns_from_the_object_store_and_the_disk() {
     let store = TempDir::new().unwrap();
-    let cluster = single()
-        .setting("remote.log.storage.system.enable", "true")
-        .setting(
-            "strom.object.store.url",
-            &format!("file://{}", store.path().display()),
-        )
-        .setting("remote.log.manager.task.interval.ms", "100")
-        .start()
-        .await;
+    let cluster = tiered(single(), &store).start().await;
     let bootstrap = cluster.bootstrap();
     let mut raw = RawClient::connect(&bootstrap).await;
     create_topic(
@@ -248,6 +248,39 @@ async fn a_tiered_topic_returns_from_the_object_store_and_the_disk() {
             .map(|record| (record.offset, record.value))
             .eq(original)
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_of_a_tiered_topic_return_from_a_follower_if_the_leader_never_had_them() {
+    let store = TempDir::new().unwrap();
+    let mut cluster = tiered(replicated(), &store).start().await;
+    let bootstrap = cluster.bootstrap();
+    let mut raw = RawClient::connect(&bootstrap).await;
+    create_topic(&mut raw, TOPIC, 1, &[("remote.storage.enable", "true")]).await;
+    let preferred = wait_in_sync(&cluster, TOPIC, 3).await;
+    produce_values(&mut raw, TOPIC, 0, &["first"]).await;
+    cluster.stop(broker(preferred)).await;
+    wait_in_sync(&cluster, TOPIC, 2).await;
+    wait_offset(&cluster, TOPIC, EARLIEST, 0).await;
+    produce_values(&mut raw, TOPIC, 0, &["missed"]).await;
+    produce_values(&mut raw, TOPIC, 0, &["last"]).await;
+    let original = log(&bootstrap, TOPIC, 0).await;
+    assert_eq!(delete_records(&mut raw, TOPIC, 0, 3).await, (3, NONE));
+    cluster.restart(broker(preferred)).await;
+    until("the preferred replica leads again", || async {
+        elect_leaders(&cluster, PREFERRED).await;
+        (wait_in_sync(&cluster, TOPIC, 3).await == preferred).then_some(())
+    })
+    .await;
+
+    let expired = until("the trash has the deleted records", || async {
+        let mut listed = entries(&cluster, TOPIC).await.into_iter();
+        listed.find(|entry| entry["reason"] == "expired" && entry["is_complete"] == true)
+    })
+    .await;
+    let id = expired["id"].as_str().unwrap();
+    succeeds(&cluster, &format!("trash restore orders --entry {id} --to copy")).await;
+    assert!(original.len() == 3 && log(&bootstrap, "copy", 0).await == original);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -55,6 +55,8 @@ pub struct PartitionTrash {
     pub bucket: Vec<BucketRange>,
     /// Records from this offset on may have left only the disk, because the topic is tiered.
     pub tiered_start: Option<Offset>,
+    /// The partition is tiered, and only another broker can read from the object store.
+    pub is_tiered_follower: bool,
     /// The object store may have more than `bucket`.
     pub is_bucket_unknown: bool,
     /// See [`EvictedCut`](crate::eviction::EvictedCut).
@@ -100,7 +102,13 @@ impl PartitionTrash {
     pub fn copies(&self, broker: BrokerId, partition: TopicIdPartition, topic: &str) -> Vec<v1::TrashCopy> {
         let history = LogHistory::of(&self.entries, self.live.as_ref());
         let mut copies = Vec::new();
-        copies.extend(self.continued_copy(&history, Reason::StartAdvanced));
+        // The object store may fill a follower's gaps, so its earlier start must not win against the leader's copy.
+        let is_useful =
+            |copy: &v1::TrashCopy| !(self.is_tiered_follower && (copy.has_gaps || copy.may_mix_histories));
+        copies.extend(
+            self.continued_copy(&history, Reason::StartAdvanced)
+                .filter(is_useful),
+        );
         copies.extend(self.continued_copy(&history, Reason::Compacted));
         let single = self
             .entries

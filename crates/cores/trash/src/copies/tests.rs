@@ -178,6 +178,15 @@ fn records_that_have_left_only_the_disk_are_not_deleted() {
 }
 
 #[test]
+fn a_follower_of_a_tiered_partition_offers_no_copy_with_gaps() {
+    for (live, expected) in [(20..30, vec![(0, 15, 30, false)]), (25..30, vec![])] {
+        let mut trash = trash(&[(Reason::StartAdvanced, 0..20)], Some(live));
+        (trash.tiered_start, trash.is_tiered_follower) = (Some(15), true);
+        assert_eq!(extents(&trash), expected);
+    }
+}
+
+#[test]
 fn a_deleted_tiered_topic_needs_the_bucket_and_a_disk() {
     let mut trash = trash(&[(Reason::TopicDeleted, 20..30)], None);
     (trash.tiered_start, trash.is_bucket_unknown) = (Some(0), true);

@@ -154,6 +154,8 @@ fn best<'a>(
             layout.is_some_and(|layout| layout.tried_sources.contains(&(copy.partition, source.broker_id)));
         // A follower's originals may have been compacted by its leader already.
         let originals = (reason == Reason::Compacted).then_some(copy.restored_bytes);
+        // What the object store has needs no room on the disks.
+        let remote = (reason == Reason::StartAdvanced).then_some(source.remote_end_offset);
         let turn = Reverse((load.get(&source.broker_id).copied(), source.broker_id));
         (
             !is_evicted(copy),
@@ -166,6 +168,7 @@ fn best<'a>(
             !is_tried,
             originals,
             end,
+            remote,
             turn,
         )
     })?;

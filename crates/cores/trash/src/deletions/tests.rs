@@ -201,6 +201,13 @@ fn a_deleted_topic_gets_its_last_records_rather_than_expired_ones() {
 }
 
 #[test]
+fn expired_records_return_from_the_object_store_rather_than_from_an_equal_disk() {
+    let mut copies = [1, 2].map(|broker| copy(3, StartAdvanced, 0, broker, 0..10));
+    copies[1].source.as_mut().unwrap().remote_end_offset = 8;
+    assert_eq!(brokers(&inventory(1, copies.into()).deletions()[0]), [2]);
+}
+
+#[test]
 fn an_evicted_partition_is_a_loss_unless_another_replica_has_it() {
     let mut trash = inventory(2, vec![copy(3, StartAdvanced, 0, 1, 5..5)]);
     trash.copies[0].has_gaps = true;

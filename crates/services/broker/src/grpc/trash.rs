@@ -8,7 +8,7 @@ use strom_broker_backups::live_log;
 use strom_broker_core::broker::Broker;
 use strom_broker_core::remote_trash::{RemoteCopies, remote_copies};
 use strom_metadata::Image;
-use strom_proto::convert::topic_id;
+use strom_proto::convert::{topic_id, topic_id_partition};
 use strom_proto::v1;
 use strom_tasks::join;
 use strom_trash::Reason;
@@ -49,9 +49,15 @@ pub(super) async fn list(
         .filter_map(|record| topic_id(&record.topic_id).ok())
         .collect();
     let remote = Box::pin(remote_copies(broker, &image, topic.as_deref())).await;
-    let own = broker.clone();
+    let starts = request.log_starts.iter().filter_map(|start| {
+        Some((
+            topic_id_partition(&start.topic_id, start.partition).ok()?,
+            start.offset,
+        ))
+    });
+    let (own, log_starts) = (broker.clone(), starts.collect());
     let mut reply = join(spawn_blocking(move || {
-        list_copies(&own, &image, topic.as_deref(), remote)
+        list_copies(&own, &image, topic.as_deref(), remote, &log_starts)
     }))
     .await;
     if !deleted.is_empty() {
@@ -70,6 +76,7 @@ fn list_copies(
     image: &Image,
     topic: Option<&str>,
     remote: RemoteCopies,
+    log_starts: &BTreeMap<TopicIdPartition, Offset>,
 ) -> v1::ListTrashReply {
     let mut reply = describe_dirs(broker, remote.pending_purges);
     let is_bucket_unknown = !remote.problems.is_empty();
@@ -110,7 +117,9 @@ fn list_copies(
                     .push(format!("cannot read {name}-{}: {error}", key.partition)),
             }
         }
-        trash.tiered_start = tiered_start(broker, image, key);
+        trash.tiered_start = tiered_start(broker, image, key, log_starts.get(&key).copied());
+        let leader = image.partition(key).and_then(|state| state.leader);
+        trash.is_tiered_follower = trash.tiered_start.is_some() && leader.is_some_and(|id| id != broker.id());
         trash.is_bucket_unknown = is_bucket_unknown;
         reply.copies.extend(trash.copies(broker.id(), key, &name));
     }
@@ -205,11 +214,23 @@ fn topic_name(image: &Image, id: TopicId, trash: &PartitionTrash) -> Option<Stri
         .or_else(|| Some(trash.entries.first()?.entry.topic.to_string()))
 }
 
-/// Only the leader of a tiered partition knows its log start. For other brokers, the bucket may have any record.
-fn tiered_start(broker: &Broker, image: &Image, key: TopicIdPartition) -> Option<Offset> {
+/// Only the leader of a tiered partition knows its log start. Without `of_leader`, the bucket may have any record.
+fn tiered_start(
+    broker: &Broker,
+    image: &Image,
+    key: TopicIdPartition,
+    of_leader: Option<Offset>,
+) -> Option<Offset> {
     const TIERED: &str = "remote.storage.enable";
     if let Some(partition) = broker.partitions().get(key) {
-        let start = || partition.unified_log().log_start_offset().unwrap_or(0);
+        let start = || {
+            partition
+                .unified_log()
+                .log_start_offset()
+                .ok()
+                .or(of_leader)
+                .unwrap_or(0)
+        };
         return partition.remote().is_tiered().then(start);
     }
     let is_tiered = match image.trashed_topic(key.topic_id) {

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use strom_config::ConfigMap;
 use strom_metadata::{ConfigResource, Image, TRASH_LEVEL, TopicImage};
-use strom_proto::convert::partition_key;
+use strom_proto::convert::{partition_key, topic_id_bytes};
 use strom_proto::v1;
 use strom_trash::deletions::{TopicLayout, TrashInventory};
-use strom_types::{ErrorCode, GROUP_METADATA_TOPIC, Offset, TopicId, TopicIdPartition};
+use strom_types::{BrokerId, ErrorCode, GROUP_METADATA_TOPIC, Offset, TopicId, TopicIdPartition};
 
 use super::Call;
 use super::admin::ApiError;
@@ -55,7 +55,8 @@ impl TrashSurvey {
             let message = "The topic's name is empty or too long.";
             return Err(ApiError::refused(ErrorCode::InvalidRequest, message));
         }
-        let mut replies = list_trash(call, &image, name.unwrap_or_default(), LIST_TIMEOUT).await;
+        let starts = Box::pin(tiered_log_starts(call, &image, name)).await;
+        let mut replies = list_trash(call, &image, name.unwrap_or_default(), starts, LIST_TIMEOUT).await;
         // The brokers may have been ahead of this gateway.
         let image = call.gateway.metadata().image();
         let mut inventory = TrashInventory {
@@ -172,17 +173,51 @@ fn running_brokers(call: &Call, image: &Image) -> Vec<Broker> {
         .collect()
 }
 
+/// The log starts of the tiered partitions that have lost records, for each broker with an in-sync replica.
+type LogStarts = BTreeMap<BrokerId, Vec<v1::TieredLogStart>>;
+
+/// A follower needs them to offer its deleted records, which the leader may never have had.
+async fn tiered_log_starts(call: &Call, image: &Image, name: Option<&str>) -> LogStarts {
+    let is_listed =
+        |topic: &&TopicImage| topic.may_have_remote_data && name.is_none_or(|name| *topic.name == *name);
+    let mut keys = Vec::new();
+    for topic in image.topics().filter(is_listed) {
+        keys.extend(
+            topic
+                .partitions
+                .keys()
+                .map(|number| TopicIdPartition::new(topic.id, *number)),
+        );
+    }
+    let (offsets, mut starts) = (
+        leader_offsets(call, image, &keys, EARLIEST).await,
+        LogStarts::new(),
+    );
+    for (key, offset) in offsets.into_iter().filter(|(_, offset)| *offset > 0) {
+        for id in image.partition(key).into_iter().flat_map(|state| &state.isr) {
+            starts.entry(*id).or_default().push(v1::TieredLogStart {
+                topic_id: topic_id_bytes(key.topic_id),
+                partition: key.partition,
+                offset,
+            });
+        }
+    }
+    starts
+}
+
 /// The brokers first apply the metadata of `image`, so they list a topic that a client has just deleted.
 async fn list_trash(
     call: &Call,
     image: &Image,
     topic: &str,
+    mut starts: LogStarts,
     limit: Duration,
 ) -> BTreeMap<i32, Result<v1::ListTrashReply, String>> {
     let replies = running_brokers(call, image).into_iter().map(|broker| {
         let request = v1::ListTrashRequest {
             topic: topic.to_owned(),
             metadata_offset: image.index.get(),
+            log_starts: starts.remove(&broker.id).unwrap_or_default(),
         };
         async move {
             let reply = broker.control(limit, |mut stub| async move { stub.list_trash(request).await });

@@ -46,7 +46,7 @@ async fn handle(call: Call, request: DescribeTrashRetentionRequest) -> DescribeT
     let has_trash = image.feature_level() >= TRASH_LEVEL;
     let layers = Layers::in_force(&call, &image).await;
     let replies = match has_trash {
-        true => list_trash(&call, &image, NO_TOPIC, DISKS_TIMEOUT).await,
+        true => list_trash(&call, &image, NO_TOPIC, BTreeMap::new(), DISKS_TIMEOUT).await,
         false => BTreeMap::new(),
     };
     let is_full =
