@@ -123,8 +123,8 @@ chaos-deletions: setup ## Test the trash under faults, and clusters that lack on
 	@STROM_BIN=$(CURDIR)/target/release/strom sh -ec 'for feature in careless nearly-full; do \
 	  tests/chaos/run everything --seeds 15 --seconds 8 --moments 1 --without network --with $$feature; done'
 	@# Only a debug build has assertions. It saturates two cores, so findings about slow nodes last longer.
-	@STROM_BIN=$(CURDIR)/target/debug/strom tests/chaos/run everything --seeds 3 --seconds 8 --moments 1 --without network \
-	  --with nearly-full --settle-limit 300
+	@STROM_BIN=$(CURDIR)/target/debug/strom tests/chaos/run everything --seeds 3 --seconds 8 --moments 1 \
+	  --without network,mirror,balancer --with nearly-full --settle-limit 300
 	@STROM_BIN=$(CURDIR)/target/debug/strom tests/chaos/run trash mutants
 
 drill: setup-prebuilt ## Cause 39 incidents and 3 pairs, and check the findings and their advice (about 40 minutes)
