@@ -101,6 +101,8 @@ async fn only_controllers_without_a_vote_are_unregistered() {
         .controllers(3)
         .allow_log("a raft peer refuses this node")
         .allow_log("dropped a raft message")
+        // The observer may stop before it has its first snapshot.
+        .allow_log("cannot send a snapshot")
         .start()
         .await;
     let bootstrap = cluster.bootstrap();
