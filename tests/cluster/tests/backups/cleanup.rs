@@ -136,16 +136,22 @@ async fn a_missing_segment_is_uploaded_again() {
     for _ in 0..2 {
         produce_values(&mut raw, "orders", 0, &[&value]).await;
     }
-    // Segments have their base offset first in their names.
-    let first = || {
-        let segments = files(&store, "segments").into_iter();
-        let large = segments.filter(|file| file.metadata().is_ok_and(|file| file.len() > 500_000));
-        large.min()
+    let large = |kind| {
+        let files = files(&store, kind).into_iter();
+        files.filter(|file| file.metadata().is_ok_and(|file| file.len() > 500_000))
     };
+    // Segments have their base offset first in their names.
+    let first = || large("segments").min();
     with_restore_points(&cluster, &store, "a segment is uploaded", || first().is_some()).await;
     let lost = first().unwrap();
     let base = |file: &std::path::Path| file.file_name().unwrap().to_string_lossy()[..20].to_owned();
     std::fs::remove_file(&lost).unwrap();
+    // If a restore point came before the upload, an increment has both records, and the backup would still be whole.
+    for increment in
+        large("increments").filter(|file| file.metadata().is_ok_and(|file| file.len() > 1_000_000))
+    {
+        std::fs::remove_file(increment).unwrap();
+    }
     with_restore_points(&cluster, &store, "it is uploaded again", || {
         first().is_some_and(|file| base(&file) == base(&lost))
     })
