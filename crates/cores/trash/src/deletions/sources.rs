@@ -65,7 +65,8 @@ impl<'a> ChosenSources<'a> {
             } else if is_live && reason != Reason::TopicDeleted {
                 chosen.live.push(partition);
                 let complete = state.map_or(&[][..], |state| state.complete_replicas.as_slice());
-                let is_unknown = complete.iter().all(|id| silent_brokers.contains(id));
+                let is_unknown = complete.iter().all(|id| silent_brokers.contains(id))
+                    || layout.is_some_and(|layout| layout.unknown_starts.contains(&partition));
                 is_unknown.then(|| "may lack its deleted records".to_owned())
             } else if let Some(copy) = best(
                 last_logs.get(&partition),

@@ -41,9 +41,8 @@ fn inventory(partitions: usize, copies: Vec<TrashCopy>) -> TrashInventory {
         let layout = TopicLayout {
             name: "orders".to_owned(),
             deleted_ms,
-            is_restored: false,
             partitions: vec![partition.clone(); partitions],
-            tried_sources: BTreeSet::new(),
+            ..Default::default()
         };
         (id(topic), layout)
     });
@@ -205,6 +204,17 @@ fn expired_records_return_from_the_object_store_rather_than_from_an_equal_disk()
     let mut copies = [1, 2].map(|broker| copy(3, StartAdvanced, 0, broker, 0..10));
     copies[1].source.as_mut().unwrap().remote_end_offset = 8;
     assert_eq!(brokers(&inventory(1, copies.into()).deletions()[0]), [2]);
+}
+
+#[test]
+fn a_tiered_partition_with_an_unknown_log_start_may_have_deleted_records() {
+    let mut trash = inventory(2, vec![copy(3, StartAdvanced, 0, 1, 0..10)]);
+    assert!(trash.deletions()[0].sources.losses.is_empty());
+    trash.topics.get_mut(&id(3)).unwrap().unknown_starts.insert(1);
+    assert_eq!(
+        trash.deletions()[0].sources.losses,
+        ["partition 1 may lack its deleted records"]
+    );
 }
 
 #[test]

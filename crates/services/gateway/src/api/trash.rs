@@ -37,6 +37,8 @@ struct TrashSurvey {
     inventory: TrashInventory,
     /// By running broker, without the copies. An error is the reason why it has not answered.
     replies: BTreeMap<i32, Result<v1::ListTrashReply, String>>,
+    /// See [`TopicLayout::unknown_starts`].
+    unknown_starts: Vec<TopicIdPartition>,
 }
 
 impl TrashSurvey {
@@ -55,7 +57,10 @@ impl TrashSurvey {
             let message = "The topic's name is empty or too long.";
             return Err(ApiError::refused(ErrorCode::InvalidRequest, message));
         }
-        let starts = Box::pin(tiered_log_starts(call, &image, name)).await;
+        let mut unknown_starts = tiered_partitions(&image, name);
+        let starts = Box::pin(leader_offsets(call, &image, &unknown_starts, EARLIEST)).await;
+        unknown_starts.retain(|key| !starts.contains_key(key));
+        let starts = by_replica(&image, starts);
         let mut replies = list_trash(call, &image, name.unwrap_or_default(), starts, LIST_TIMEOUT).await;
         // The brokers may have been ahead of this gateway.
         let image = call.gateway.metadata().image();
@@ -81,10 +86,16 @@ impl TrashSurvey {
         let ids: BTreeSet<TopicId> = ids.filter_map(|id| TopicId::from_slice(id)).chain(live).collect();
         let topics = ids.into_iter().filter_map(|id| Some((id, layout(&image, id)?)));
         inventory.topics = topics.collect();
+        for key in &unknown_starts {
+            if let Some(layout) = inventory.topics.get_mut(&key.topic_id) {
+                layout.unknown_starts.insert(key.partition);
+            }
+        }
         Ok(TrashSurvey {
             image,
             inventory,
             replies,
+            unknown_starts,
         })
     }
 
@@ -105,6 +116,11 @@ impl TrashSurvey {
                 Err(error) => problems.push(format!("broker {id} has not answered: {error}")),
             }
         }
+        // One is enough, and keeps the list short.
+        problems.extend(self.unknown_starts.iter().find_map(|key| {
+            let (name, partition) = (&self.image.topic(key.topic_id)?.name, key.partition);
+            Some(format!("the log start of {name}-{partition} is unknown"))
+        }));
         problems
     }
 
@@ -173,26 +189,23 @@ fn running_brokers(call: &Call, image: &Image) -> Vec<Broker> {
         .collect()
 }
 
-/// The log starts of the tiered partitions that have lost records, for each broker with an in-sync replica.
+/// Without those that are being restored, which have no log start yet.
+fn tiered_partitions(image: &Image, name: Option<&str>) -> Vec<TopicIdPartition> {
+    let is_listed =
+        |topic: &&TopicImage| topic.may_have_remote_data && name.is_none_or(|name| *topic.name == *name);
+    let keys = image.topics().filter(is_listed).flat_map(|topic| {
+        let partitions = topic.partitions.iter().filter(|(_, state)| !state.restoring);
+        partitions.map(|(number, _)| TopicIdPartition::new(topic.id, *number))
+    });
+    keys.collect()
+}
+
+/// For each broker, the log starts of its in-sync replicas of tiered partitions, if records were deleted.
 type LogStarts = BTreeMap<BrokerId, Vec<v1::TieredLogStart>>;
 
 /// A follower needs them to offer its deleted records, which the leader may never have had.
-async fn tiered_log_starts(call: &Call, image: &Image, name: Option<&str>) -> LogStarts {
-    let is_listed =
-        |topic: &&TopicImage| topic.may_have_remote_data && name.is_none_or(|name| *topic.name == *name);
-    let mut keys = Vec::new();
-    for topic in image.topics().filter(is_listed) {
-        keys.extend(
-            topic
-                .partitions
-                .keys()
-                .map(|number| TopicIdPartition::new(topic.id, *number)),
-        );
-    }
-    let (offsets, mut starts) = (
-        leader_offsets(call, image, &keys, EARLIEST).await,
-        LogStarts::new(),
-    );
+fn by_replica(image: &Image, offsets: BTreeMap<TopicIdPartition, Offset>) -> LogStarts {
+    let mut starts = LogStarts::new();
     for (key, offset) in offsets.into_iter().filter(|(_, offset)| *offset > 0) {
         for id in image.partition(key).into_iter().flat_map(|state| &state.isr) {
             starts.entry(*id).or_default().push(v1::TieredLogStart {

@@ -41,6 +41,7 @@ async fn purge(call: &Call, request: &PurgeTrashRequest) -> Result<u64, ApiError
     }
     let mut survey = TrashSurvey::take(call, name).await?;
     let keys = live_partitions(&survey, request.all_topics);
+    // Read after the listing, so that they cover all listed records.
     let mut starts = leader_offsets(call, &survey.image, &keys, EARLIEST).await;
     starts.retain(|_, start| *start > 0);
     let cut: BTreeSet<TopicId> = starts.keys().map(|key| key.topic_id).collect();
