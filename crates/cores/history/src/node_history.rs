@@ -66,7 +66,7 @@ impl NodeHistory {
         let name = NodeName::of(&status);
         if !self.0.contains_key(&name) {
             self.forget_old(now);
-            self.follow_new_address(now, &name, &status);
+            self.adopt_earlier_run(now, &name, &status);
             if self.0.len() == NODES_MAX && !self.0.contains_key(&name) {
                 return;
             }
@@ -96,7 +96,7 @@ impl NodeHistory {
     }
 
     /// A gateway that returns keeps its record if it has the same addresses, or the same admin port.
-    fn follow_new_address(&mut self, now: Mono, name: &NodeName, status: &NodeStatus) {
+    fn adopt_earlier_run(&mut self, now: Mono, name: &NodeName, status: &NodeStatus) {
         let is_earlier_run = |node: &NodeRecord| {
             let port = gateway_admin_port(&node.status);
             let is_similar = port == gateway_admin_port(status) || node.status.addresses == status.addresses;

@@ -1,6 +1,7 @@
 //! What the cleanup deletes, and what its check of the backup finds.
 
 use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 
 use strom_cluster::codes::NONE;
 use strom_cluster::raw::RawClient;
@@ -21,6 +22,11 @@ fn node(store: &TempDir) -> ClusterBuilder {
         .setting("strom.trash.retention.ms", "0")
         .setting("remote.log.manager.task.interval.ms", "100")
         .allow_log(BROKEN)
+}
+
+fn files_above(store: &TempDir, kind: &str, bytes: u64) -> impl Iterator<Item = PathBuf> {
+    let files = files(store, kind).into_iter();
+    files.filter(move |file| file.metadata().is_ok_and(|file| file.len() > bytes))
 }
 
 /// Takes restore points until the condition holds.
@@ -58,12 +64,7 @@ async fn deleted_records_and_topics_leave_the_store_after_their_restore_points()
             produce_values(&mut raw, topic, 0, &[&value]).await;
         }
     }
-    let large = || {
-        let segments = files(&store, "segments").into_iter();
-        segments
-            .filter(|file| file.metadata().is_ok_and(|file| file.len() > 500_000))
-            .count()
-    };
+    let large = || files_above(&store, "segments", 500_000).count();
     with_restore_points(&cluster, &store, "both segments are uploaded", || large() >= 2).await;
     // A damaged restore point does not stop the cleanup.
     let damaged = files(&store, "points").into_iter().min().unwrap();
@@ -136,20 +137,14 @@ async fn a_missing_segment_is_uploaded_again() {
     for _ in 0..2 {
         produce_values(&mut raw, "orders", 0, &[&value]).await;
     }
-    let large = |kind| {
-        let files = files(&store, kind).into_iter();
-        files.filter(|file| file.metadata().is_ok_and(|file| file.len() > 500_000))
-    };
     // Segments have their base offset first in their names.
-    let first = || large("segments").min();
+    let first = || files_above(&store, "segments", 500_000).min();
     with_restore_points(&cluster, &store, "a segment is uploaded", || first().is_some()).await;
     let lost = first().unwrap();
-    let base = |file: &std::path::Path| file.file_name().unwrap().to_string_lossy()[..20].to_owned();
+    let base = |file: &Path| file.file_name().unwrap().to_string_lossy()[..20].to_owned();
     std::fs::remove_file(&lost).unwrap();
     // If a restore point came before the upload, an increment has both records, and the backup would still be whole.
-    for increment in
-        large("increments").filter(|file| file.metadata().is_ok_and(|file| file.len() > 1_000_000))
-    {
+    for increment in files_above(&store, "increments", 1_000_000) {
         std::fs::remove_file(increment).unwrap();
     }
     with_restore_points(&cluster, &store, "it is uploaded again", || {
