@@ -16,7 +16,9 @@ use tokio::time::{Instant, sleep};
 
 /// The time limit for a condition that a test waits for.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(10);
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+/// Most conditions send requests. With short pauses, they take more CPU time than the work that they wait for.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Polls `condition` until it returns a value.
 ///
@@ -24,12 +26,13 @@ const POLL: Duration = Duration::from_millis(10);
 ///
 /// Panics after [`PATIENCE`]. The message names `what`.
 pub async fn until<T, F: Future<Output = Option<T>>>(what: &str, mut condition: impl FnMut() -> F) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let (deadline, mut pause) = (Instant::now() + PATIENCE, FIRST_PAUSE);
     loop {
         if let Some(value) = condition().await {
             return value;
         }
         assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
-        sleep(POLL).await;
+        sleep(pause).await;
+        pause = PAUSE_MAX.min(pause * 2);
     }
 }

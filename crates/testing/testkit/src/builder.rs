@@ -327,6 +327,9 @@ impl ClusterBuilder {
             ("offsets.topic.replication.factor", &copies),
             ("transaction.state.log.replication.factor", &copies),
             ("transaction.state.log.min.isr", "1"),
+            // Enough to give each broker some. Creating the default of 50 takes longer than most tests.
+            ("offsets.topic.num.partitions", "6"),
+            ("transaction.state.log.num.partitions", "6"),
             // Tests do not wait for further group members.
             ("group.initial.rebalance.delay.ms", "0"),
             // Disks of test machines may be slow.

@@ -1,15 +1,18 @@
 //! The balancer under load: a lost broker, a new broker, and the rate of reassignments.
 
+use std::time::Duration;
+
 use strom_cluster::codes::*;
 use strom_cluster::load::Load;
 use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::{broker, reassign, reassigning};
 use strom_cluster::requests::*;
-use strom_cluster::{librdkafka, until};
+use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_kafka_codec::messages::{
     AlterMovesRequest, DescribeBalancerRequest, DescribeBalancerResponse, DescribeMovesRequest,
 };
 use strom_testkit::{Cluster, ClusterBuilder, Member, Wiring};
+use tokio::time::{sleep, timeout};
 
 const PARTITIONS: i32 = 12;
 const RECORD_BYTES: usize = 60_000;
@@ -192,10 +195,15 @@ async fn a_partition_moves_although_it_is_busier_than_the_rate() {
     );
     // The lag is counted in records. Larger ones than those of the backlog would multiply the time that the copy takes.
     let value = "x".repeat(RECORD_BYTES);
-    until("the copy is complete", || async {
-        let mut raw = RawClient::connect(&cluster.bootstrap()).await;
-        produce(&mut raw, "t", 0, batch(&[value.as_str(); 5])).await;
-        reassigning(&cluster).await.is_empty().then_some(())
-    })
-    .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    // The pauses of `until` would keep the writes below the rate.
+    let write_while_moving = async {
+        while !reassigning(&cluster).await.is_empty() {
+            produce(&mut raw, "t", 0, batch(&[value.as_str(); 5])).await;
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(PATIENCE, write_while_moving)
+        .await
+        .expect("the copy ends");
 }
