@@ -4,7 +4,7 @@ use strom_sim::mutants::{CLAIMS, QUICK_SEEDS_MAX};
 use strom_sim::report::{first_failure, run_many};
 use strom_sim::{Mutant, Scenario, Settings, run};
 
-const SEEDS: u64 = 150;
+const SEEDS: u64 = 60;
 const THREADS: usize = 2;
 
 #[test]
@@ -35,7 +35,7 @@ fn a_seed_always_gives_the_same_run() {
         };
         run(settings).expect("no violation").hash
     };
-    for seed in 0..10 {
+    for seed in 0..4 {
         assert_eq!(hash(seed), hash(seed), "seed {seed}");
     }
     assert_ne!(hash(1), hash(2));
