@@ -10,6 +10,7 @@ use crate::Reason;
 use crate::copies::continues_in_log;
 
 const LOSSES_MAX: usize = 8;
+const UNKNOWN: &str = "may lack its deleted records";
 
 /// At most one source for each partition. Replicas compact differently, so they are never mixed.
 #[derive(Default, Debug)]
@@ -65,9 +66,8 @@ impl<'a> ChosenSources<'a> {
             } else if is_live && reason != Reason::TopicDeleted {
                 chosen.live.push(partition);
                 let complete = state.map_or(&[][..], |state| state.complete_replicas.as_slice());
-                let is_unknown = complete.iter().all(|id| silent_brokers.contains(id))
-                    || layout.is_some_and(|layout| layout.unknown_starts.contains(&partition));
-                is_unknown.then(|| "may lack its deleted records".to_owned())
+                let is_unknown = complete.iter().all(|id| silent_brokers.contains(id));
+                is_unknown.then(|| UNKNOWN.to_owned())
             } else if let Some(copy) = best(
                 last_logs.get(&partition),
                 Reason::TopicDeleted,
@@ -81,7 +81,9 @@ impl<'a> ChosenSources<'a> {
                 chosen.outdated.push(partition);
                 Some("is not in the trash".to_owned())
             };
-            if let Some(loss) = loss {
+            let lacks_followers = reason == Reason::StartAdvanced
+                && layout.is_some_and(|layout| layout.unknown_starts.contains(&partition));
+            if let Some(loss) = loss.or_else(|| lacks_followers.then(|| UNKNOWN.to_owned())) {
                 let silent = state.and_then(|state| state.replicas.iter().find(is_silent));
                 let hint = silent.map(|id| format!(" (broker {id} may have more, but cannot list it)"));
                 chosen.add_loss(format!(

@@ -210,10 +210,10 @@ fn expired_records_return_from_the_object_store_rather_than_from_an_equal_disk()
 fn a_tiered_partition_with_an_unknown_log_start_may_have_deleted_records() {
     let mut trash = inventory(2, vec![copy(3, StartAdvanced, 0, 1, 0..10)]);
     assert!(trash.deletions()[0].sources.losses.is_empty());
-    trash.topics.get_mut(&id(3)).unwrap().unknown_starts.insert(1);
+    trash.topics.get_mut(&id(3)).unwrap().unknown_starts = [0, 1].into();
     assert_eq!(
         trash.deletions()[0].sources.losses,
-        ["partition 1 may lack its deleted records"]
+        [0, 1].map(|number| format!("partition {number} may lack its deleted records"))
     );
 }
 

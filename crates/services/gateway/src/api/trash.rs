@@ -15,9 +15,10 @@ use strom_proto::convert::{partition_key, topic_id_bytes};
 use strom_proto::v1;
 use strom_trash::deletions::{TopicLayout, TrashInventory};
 use strom_types::{BrokerId, ErrorCode, GROUP_METADATA_TOPIC, Offset, TopicId, TopicIdPartition};
+use tokio::time::sleep;
 
 use super::Call;
-use super::admin::ApiError;
+use super::admin::{ApiError, Deadline};
 use super::concurrent::join_all;
 use super::fan_out::fan_out;
 use super::restored_topics::RESTORE_TOPIC;
@@ -27,6 +28,8 @@ use crate::error_codes::read_call_code;
 /// Brokers may have to read from the object store.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// A new leader of a tiered partition first reads its log start from the object store.
+const LOOKUP_PAUSE: Duration = Duration::from_millis(200);
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 /// The timestamp with which ListOffsets returns the log start.
 const EARLIEST: i64 = -2;
@@ -57,10 +60,8 @@ impl TrashSurvey {
             let message = "The topic's name is empty or too long.";
             return Err(ApiError::refused(ErrorCode::InvalidRequest, message));
         }
-        let mut unknown_starts = tiered_partitions(&image, name);
-        let starts = Box::pin(leader_offsets(call, &image, &unknown_starts, EARLIEST)).await;
-        unknown_starts.retain(|key| !starts.contains_key(key));
-        let starts = by_replica(&image, starts);
+        let (starts, unknown_starts) = Box::pin(tiered_log_starts(call, name)).await;
+        let image = call.gateway.metadata().image();
         let mut replies = list_trash(call, &image, name.unwrap_or_default(), starts, LIST_TIMEOUT).await;
         // The brokers may have been ahead of this gateway.
         let image = call.gateway.metadata().image();
@@ -189,21 +190,38 @@ fn running_brokers(call: &Call, image: &Image) -> Vec<Broker> {
         .collect()
 }
 
-/// Without those that are being restored, which have no log start yet.
+/// For each broker, the log starts of its in-sync replicas of tiered partitions, if records were deleted.
+type LogStarts = BTreeMap<BrokerId, Vec<v1::TieredLogStart>>;
+
+/// A follower needs them to offer its deleted records, which the leader may never have had. Also returns the partitions
+/// whose leaders have not answered in time.
+async fn tiered_log_starts(call: &Call, name: Option<&str>) -> (LogStarts, Vec<TopicIdPartition>) {
+    let (deadline, mut offsets) = (Deadline::after(LOOKUP_TIMEOUT), BTreeMap::new());
+    loop {
+        let image = call.gateway.metadata().image();
+        let mut unknown = tiered_partitions(&image, name);
+        unknown.retain(|key| !offsets.contains_key(key));
+        offsets.extend(leader_offsets(call, &image, &unknown, EARLIEST).await);
+        unknown.retain(|key| !offsets.contains_key(key));
+        if unknown.is_empty() || deadline.left() < LOOKUP_PAUSE {
+            return (by_replica(&image, offsets), unknown);
+        }
+        sleep(LOOKUP_PAUSE).await;
+    }
+}
+
+/// Only those with a leader. The complete replicas of the others are stopped, or wait for a restore.
 fn tiered_partitions(image: &Image, name: Option<&str>) -> Vec<TopicIdPartition> {
     let is_listed =
         |topic: &&TopicImage| topic.may_have_remote_data && name.is_none_or(|name| *topic.name == *name);
     let keys = image.topics().filter(is_listed).flat_map(|topic| {
-        let partitions = topic.partitions.iter().filter(|(_, state)| !state.restoring);
-        partitions.map(|(number, _)| TopicIdPartition::new(topic.id, *number))
+        let partitions = topic.partitions.iter();
+        let led = partitions.filter(|(_, state)| state.leader.is_some() && !state.restoring);
+        led.map(|(number, _)| TopicIdPartition::new(topic.id, *number))
     });
     keys.collect()
 }
 
-/// For each broker, the log starts of its in-sync replicas of tiered partitions, if records were deleted.
-type LogStarts = BTreeMap<BrokerId, Vec<v1::TieredLogStart>>;
-
-/// A follower needs them to offer its deleted records, which the leader may never have had.
 fn by_replica(image: &Image, offsets: BTreeMap<TopicIdPartition, Offset>) -> LogStarts {
     let mut starts = LogStarts::new();
     for (key, offset) in offsets.into_iter().filter(|(_, offset)| *offset > 0) {

@@ -85,6 +85,29 @@ async fn impossible_restores_from_the_trash_are_explained() {
 }
 
 #[tokio::test]
+async fn a_leader_that_does_not_tell_a_tiered_log_start_is_asked_again_and_then_reported() {
+    let cluster = cluster(|_| {}).await;
+    let tiered = v1::metadata_record::Record::Topic(v1::TopicRecord {
+        topic_id: topic_id_bytes(topic_id(1)),
+        name: "orders".to_owned(),
+        internal: false,
+        may_have_remote_data: true,
+    });
+    let at = cluster.controller.commit(vec![record(tiered)]);
+    cluster.wait_for(at).await;
+    let listed = cluster.send(0, &DescribeTrashRequest::default()).await;
+    assert_eq!(listed.problems.len(), 1, "only the stopped broker");
+
+    cluster.brokers[0].script(|script| script.error = 6);
+    let listed = cluster.send(0, &DescribeTrashRequest::default()).await;
+    assert!(
+        listed.problems[1].starts_with("the log start of orders-"),
+        "{listed:?}"
+    );
+    assert!(cluster.brokers[0].count("list_offsets") > cluster.brokers[1].count("list_offsets"));
+}
+
+#[tokio::test]
 async fn an_existing_name_is_reported_before_missing_records() {
     let cluster = cluster(|copy| copy.has_gaps = true).await;
     assert_eq!(outcome(&cluster.send(7, &restore("orders", &LATEST)).await).0, 36);
