@@ -95,19 +95,25 @@ impl NodeHistory {
         self.0.values().map(|node| node.describe(now)).collect()
     }
 
-    /// A gateway that returns keeps its record if it has the same addresses, or the same admin port.
+    /// A gateway that returns keeps its record if it has the same admin port, or else the same addresses. Only the port
+    /// proves that a silent process has ended.
     fn adopt_earlier_run(&mut self, now: Mono, name: &NodeName, status: &NodeStatus) {
-        let is_earlier_run = |node: &NodeRecord| {
-            let port = gateway_admin_port(&node.status);
-            let is_similar = port == gateway_admin_port(status) || node.status.addresses == status.addresses;
-            node.status.machine == status.machine
-                && port.is_some()
-                && status.broker_id.is_none()
-                && is_similar
-                && node.state(now) != State::Running
+        let Some(port) = gateway_admin_port(status) else {
+            return;
         };
-        let earlier = self.0.extract_if(.., |_, node| is_earlier_run(node)).next();
-        self.0.extend(earlier.map(|(_, node)| (name.clone(), node)));
+        let candidates = self.0.iter().filter_map(|(name, node)| {
+            let has_port = gateway_admin_port(&node.status)? == port;
+            let is_earlier_run = match node.state(now) {
+                State::Running => false,
+                State::Silent => has_port,
+                _ => has_port || node.status.addresses == status.addresses,
+            };
+            (is_earlier_run && node.status.machine == status.machine).then_some((has_port, name))
+        });
+        let earlier = candidates.max().map(|(_, name)| name.clone());
+        if let Some(node) = earlier.and_then(|earlier| self.0.remove(&earlier)) {
+            self.0.insert(name.clone(), node);
+        }
     }
 
     fn forget_old(&mut self, now: Mono) {
@@ -259,6 +265,10 @@ mod tests {
         let described = nodes.describe(at(2));
         let runs = Vec::from_iter(described.iter().map(|node| node.earlier_runs.len()));
         assert_eq!(runs, [0, 1]);
+        // Both hang, and a third one starts.
+        let later = at(60);
+        nodes.record(later, 4, gateway(4, 9647, false));
+        assert_eq!(nodes.describe(later).len(), 3);
     }
 
     #[test]
