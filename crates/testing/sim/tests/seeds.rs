@@ -35,7 +35,7 @@ fn a_seed_always_gives_the_same_run() {
         };
         run(settings).expect("no violation").hash
     };
-    for seed in 0..4 {
+    for seed in 0..10 {
         assert_eq!(hash(seed), hash(seed), "seed {seed}");
     }
     assert_ne!(hash(1), hash(2));

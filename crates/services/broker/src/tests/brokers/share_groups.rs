@@ -730,7 +730,8 @@ async fn groups_without_consumers_use_no_memory() {
     write(&cluster, 1, 1).await;
     let mut gateway = Gateway::to(&cluster, 1).await;
     let groups = || cluster.node(1).broker.share_groups().open_groups();
-    for round in 0..10 {
+    // In all, more sessions than a broker accepts at once.
+    for round in 0..25 {
         for n in 0..100 {
             let session = round * 100 + n;
             let request = ShareRequestHead {
