@@ -28,7 +28,7 @@ pub struct TopicLayout {
     pub partitions: Vec<v1::TrashedPartition>,
     /// The partitions that unfinished restores read, each with its broker. These copies may be damaged.
     pub tried_sources: BTreeSet<(i32, i32)>,
-    /// Tiered partitions whose leader has not told its log start. Their followers cannot offer deleted records.
+    /// Tiered partitions whose leader has not reported its log start. Their followers cannot offer deleted records.
     pub unknown_starts: BTreeSet<i32>,
 }
 
