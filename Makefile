@@ -4,7 +4,7 @@ SHELL := /bin/bash
 
 .PHONY: help setup setup-prebuilt run cluster image package release release-check check lint fmt doc docs bench bench-kafka bench-scale clean
 .PHONY: compat chaos chaos-deletions drill upgrade containers tutorial soak sim sim-claims
-.PHONY: test test-rust test-programs test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
+.PHONY: test test-quick test-rust test-programs test-manual test-clients test-object-store test-monitoring test-console test-drill test-chaos
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'
@@ -42,6 +42,9 @@ check: setup-prebuilt ## Format and lint the code, and run the tests that belong
 
 test: setup-prebuilt ## Run the Rust, client, object store, monitoring and console tests, and a short chaos test
 	@scripts/test
+
+test-quick: setup-prebuilt ## Run `make test` without its slowest tests
+	@scripts/test quick
 
 test-rust: setup-prebuilt ## Run the unit and integration tests, and the examples in comments
 	@scripts/test rust doc

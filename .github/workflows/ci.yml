@@ -13,7 +13,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # Together, these jobs do the same as .ci/run, and run all of the console's tests.
+  # Together, these jobs run `make lint test`.
   check:
     name: ${{ matrix.name }}
     runs-on: ubuntu-24.04

@@ -152,7 +152,7 @@ def check(root: pathlib.Path, binary: pathlib.Path | None) -> None:
                     terminals.stop_node()
                 if command.text == "make run":
                     terminals.start_node(command.text)
-                elif command.text != "make test":  # which runs this test
+                elif not command.text.startswith("make test"):  # which runs this test
                     terminals.check(command)
             terminals.stop_node()
             shutil.rmtree(terminals.folder / "data", ignore_errors=True)
