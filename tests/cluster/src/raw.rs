@@ -101,10 +101,17 @@ impl RawClient {
 
     /// Sends a request and waits for its reply. No other request may be in flight.
     pub async fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
+        let response = self.try_call(version, request).await;
+        response.expect("a reply, not a closed connection")
+    }
+
+    /// Like [`call`](Self::call), but returns `None` if the server closes the connection.
+    pub async fn try_call<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
         let sent = self.send(version, request).await;
-        let (answered, response) = self.receive(version).await;
+        let decoded = decode_response_frame(self.frame().await?, version);
+        let (answered, response) = decoded.expect("a reply of the version asked for");
         assert_eq!(answered, sent, "the correlation id");
-        response
+        Some(response)
     }
 
     /// Waits until the server has closed the connection.

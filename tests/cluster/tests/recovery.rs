@@ -5,9 +5,10 @@ use std::ops::Range;
 use rdkafka::producer::FutureRecord;
 use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::wait_in_sync;
-use strom_cluster::requests::{create_topic, describe_topic};
+use strom_cluster::requests::{METADATA, create_topic, describe_topic};
 use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_grpc_client::Peers;
+use strom_kafka_codec::messages::MetadataRequest;
 use strom_node::recovery_client;
 use strom_proto::v1;
 use strom_testkit::{Cluster, Member, Wiring};
@@ -186,8 +187,13 @@ async fn an_empty_broker_that_reaches_empty_controllers_first_misleads_no_client
     // No broker has answered for a while, so the gateway may still step aside.
     until("the gateway serves, and the replicas are in sync", || async {
         let mut raw = RawClient::try_connect(&cluster.bootstrap()).await.ok()?;
-        let partitions = describe_topic(&mut raw, TOPIC, false).await.partitions;
-        let first = partitions.first()?;
+        let all = MetadataRequest {
+            topics: None,
+            ..Default::default()
+        };
+        let topics = raw.try_call(METADATA, &all).await?.topics;
+        let topic = topics.iter().find(|topic| topic.name.as_deref() == Some(TOPIC))?;
+        let first = topic.partitions.first()?;
         (first.leader_id >= 0 && first.isr_nodes.len() == usize::from(BROKERS)).then_some(())
     })
     .await;

@@ -327,7 +327,7 @@ impl ClusterBuilder {
             ("offsets.topic.replication.factor", &copies),
             ("transaction.state.log.replication.factor", &copies),
             ("transaction.state.log.min.isr", "1"),
-            // Enough to give each broker some. Creating the default of 50 takes longer than most tests.
+            // Enough to give each broker some. The default of 50 is slow to create in a debug build.
             ("offsets.topic.num.partitions", "6"),
             ("transaction.state.log.num.partitions", "6"),
             // Tests do not wait for further group members.
