@@ -18,6 +18,7 @@ const RUNS_KEPT_MS: u64 = 1_800_000;
 const RUNS_MAX: usize = 10;
 const NODES_MAX: usize = 10_000;
 const LINK_PROBLEMS_MAX: usize = 64;
+const SOCKETS_MAX: usize = 16;
 /// More than the registry has.
 const KEYS_MAX: usize = 512;
 
@@ -63,6 +64,7 @@ impl NodeHistory {
     pub fn record(&mut self, now: Mono, stream: u64, mut status: NodeStatus) {
         limit_links(&mut status);
         limit_keys(&mut status);
+        status.bound_addresses.truncate(SOCKETS_MAX);
         let name = NodeName::of(&status);
         if !self.0.contains_key(&name) {
             self.forget_old(now);
@@ -95,25 +97,12 @@ impl NodeHistory {
         self.0.values().map(|node| node.describe(now)).collect()
     }
 
-    /// A gateway that returns keeps its record if it has the same admin port, or else the same addresses. Only the port
-    /// proves that a silent process has ended.
+    /// A gateway that returns under another name keeps its record.
     fn adopt_earlier_run(&mut self, now: Mono, name: &NodeName, status: &NodeStatus) {
-        let Some(port) = gateway_admin_port(status) else {
-            return;
-        };
-        let candidates = self.0.iter().filter_map(|(name, node)| {
-            let has_port = gateway_admin_port(&node.status)? == port;
-            let is_earlier_run = match node.state(now) {
-                State::Running => false,
-                State::Silent => has_port,
-                _ => has_port || node.status.addresses == status.addresses,
-            };
-            (is_earlier_run && node.status.machine == status.machine).then_some((has_port, name))
-        });
-        let earlier = candidates.max().map(|(_, name)| name.clone());
-        if let Some(node) = earlier.and_then(|earlier| self.0.remove(&earlier)) {
-            self.0.insert(name.clone(), node);
-        }
+        let is_earlier_run =
+            |node: &NodeRecord| node.state(now) != State::Running && share_a_socket(&node.status, status);
+        let earlier = self.0.extract_if(.., |_, node| is_earlier_run(node)).next();
+        self.0.extend(earlier.map(|(_, node)| (name.clone(), node)));
     }
 
     fn forget_old(&mut self, now: Mono) {
@@ -122,6 +111,18 @@ impl NodeHistory {
             NodeName::Gateway { .. } => now.ms_since(node.reported) < GATEWAY_KEPT_MS,
         });
     }
+}
+
+/// Two such gateways cannot run at once. Releases before 0.5 report only their admin address.
+fn share_a_socket(one: &NodeStatus, other: &NodeStatus) -> bool {
+    if one.machine != other.machine {
+        return false;
+    }
+    if one.bound_addresses.is_empty() || other.bound_addresses.is_empty() {
+        return gateway_admin_port(one).is_some_and(|port| gateway_admin_port(other) == Some(port));
+    }
+    let mut sockets = one.bound_addresses.iter();
+    sockets.any(|socket| other.bound_addresses.contains(socket))
 }
 
 fn gateway_admin_port(status: &NodeStatus) -> Option<&str> {
@@ -247,28 +248,45 @@ mod tests {
         }
     }
 
-    #[test]
-    fn gateways_of_one_machine_can_advertise_the_same_address() {
-        let gateway = |incarnation: u8, admin_port: u16, is_stopping| NodeStatus {
+    /// Behind a load balancer, which gives all gateways one address.
+    fn twin(incarnation: u8, kafka: &str, admin: &str) -> NodeStatus {
+        NodeStatus {
             addresses: vec!["balancer:9092".to_owned()],
-            admin_address: format!("0.0.0.0:{admin_port}"),
+            admin_address: admin.to_owned(),
+            bound_addresses: vec![kafka.to_owned(), admin.to_owned()],
             incarnation: vec![incarnation].into(),
-            is_stopping,
             ..NodeStatus::default()
-        };
-        let mut nodes = NodeHistory::default();
-        nodes.record(at(0), 1, gateway(1, 9644, false));
-        nodes.record(at(0), 2, gateway(2, 9645, true));
-        // The second one returns with another admin port.
-        nodes.record(at(1), 3, gateway(3, 9646, false));
-        nodes.record(at(2), 1, gateway(1, 9644, false));
-        let described = nodes.describe(at(2));
-        let runs = Vec::from_iter(described.iter().map(|node| node.earlier_runs.len()));
-        assert_eq!(runs, [0, 1]);
-        // Both hang, and a third one starts.
-        let later = at(60);
-        nodes.record(later, 4, gateway(4, 9647, false));
-        assert_eq!(nodes.describe(later).len(), 3);
+        }
+    }
+
+    #[test]
+    fn only_a_gateway_with_one_of_its_sockets_takes_the_record_of_a_silent_or_crashed_one() {
+        for (kafka, admin, runs) in [
+            ("10.0.0.1:9092", "10.0.0.1:40001", vec![1]),
+            ("10.0.0.1:9093", "10.0.0.1:9644", vec![1]),
+            ("10.0.0.1:9093", "10.0.0.1:9645", vec![0, 0]),
+        ] {
+            for ended in [1, 15] {
+                let (mut nodes, first) = (NodeHistory::default(), twin(1, "10.0.0.1:9092", "10.0.0.1:9644"));
+                nodes.record(at(0), 1, first.clone());
+                nodes.end_stream(at(ended), 1, &NodeName::of(&first));
+                nodes.record(at(20), 2, twin(2, kafka, admin));
+                let described = nodes.describe(at(20));
+                assert_eq!(
+                    Vec::from_iter(described.iter().map(|node| node.earlier_runs.len())),
+                    runs
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn the_same_ports_on_another_interface_belong_to_another_gateway() {
+        let (mut nodes, mut second) = (NodeHistory::default(), twin(2, "10.0.0.2:9092", "10.0.0.2:9644"));
+        second.addresses = vec!["10.0.0.2:9092".to_owned()];
+        nodes.record(at(0), 1, twin(1, "10.0.0.1:9092", "10.0.0.1:9644"));
+        nodes.record(at(20), 2, second);
+        assert_eq!(nodes.describe(at(20)).len(), 2);
     }
 
     #[test]

@@ -150,6 +150,7 @@ impl App {
             gateway: &gateway,
             registration: request.clone(),
             admin_address,
+            listener_addresses: listeners.iter().map(|listener| listener.bound).collect(),
             securities: BoundListener::securities(&listeners),
             stance: stance.subscribe(),
         };

@@ -26,6 +26,7 @@ pub(crate) struct StatusSources<'a> {
     pub gateway: &'a GatewayState,
     pub registration: v1::RegisterGatewayRequest,
     pub admin_address: SocketAddr,
+    pub listener_addresses: Vec<SocketAddr>,
     pub securities: Vec<Arc<ListenerSecurity>>,
     pub stance: watch::Receiver<GatewayStance>,
 }
@@ -39,6 +40,7 @@ impl StatusSources<'_> {
         let (gateway, listeners) = (self.gateway, &self.registration.listeners);
         let names = configured_keys(gateway.config().settings.static_layer());
         let (jaas_users, mut log) = (self.jaas_users(), UnsafeSettingsLog::default());
+        let bound = self.listener_addresses.iter().chain([&self.admin_address]);
         let status = || v1::NodeStatus {
             addresses: listeners.iter().map(address).collect(),
             problems: [schema_id_conflicts(gateway), log.record(self.unsafe_settings())].concat(),
@@ -46,6 +48,7 @@ impl StatusSources<'_> {
             reads_from_own_rack: gateway.config().reads_from_own_rack,
             has_direct_address: !self.registration.direct_addresses.is_empty(),
             admin_address: self.admin_address.to_string(),
+            bound_addresses: bound.clone().map(SocketAddr::to_string).collect(),
             rack: gateway.config().rack.clone().unwrap_or_default(),
             has_stepped_aside: *self.stance.borrow() == GatewayStance::SteppedAside,
             configured_keys: Some(v1::ConfiguredKeys { names: names.clone() }),
