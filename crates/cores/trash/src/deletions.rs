@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1::{self, TrashCopy};
-use strom_types::{Offset, TopicId};
+use strom_types::{Offset, TopicId, TopicIdPartition};
 
 pub use self::sources::ChosenSources;
 use crate::Reason;
@@ -28,8 +28,6 @@ pub struct TopicLayout {
     pub partitions: Vec<v1::TrashedPartition>,
     /// The partitions that unfinished restores read, each with its broker. These copies may be damaged.
     pub tried_sources: BTreeSet<(i32, i32)>,
-    /// Tiered partitions whose leader has not reported its log start. Their followers cannot offer deleted records.
-    pub unknown_starts: BTreeSet<i32>,
 }
 
 /// The trash of a cluster.
@@ -39,6 +37,8 @@ pub struct TrashInventory {
     pub topics: BTreeMap<TopicId, TopicLayout>,
     /// Brokers that may have more copies.
     pub silent_brokers: BTreeSet<i32>,
+    /// Tiered partitions whose leader has not reported its log start. Their followers cannot offer deleted records.
+    pub unknown_starts: BTreeSet<TopicIdPartition>,
 }
 
 /// Deleted records of one topic that are restored together.
@@ -131,7 +131,7 @@ impl TrashInventory {
                     deleted_ms: deleted_ms
                         .filter(|_| reason == Reason::TopicDeleted)
                         .unwrap_or(latest_ms),
-                    sources: ChosenSources::choose(reason, layout, &copies, last_logs, &self.silent_brokers),
+                    sources: ChosenSources::choose(self, topic_id, reason, &copies, last_logs),
                 });
             }
         }

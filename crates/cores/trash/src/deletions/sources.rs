@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use strom_proto::v1::{TrashCopy, TrashSource, TrashedPartition};
+use strom_types::{TopicId, TopicIdPartition};
 
-use super::{TopicLayout, is_evicted, restores_whole_topic, source_of};
+use super::{TopicLayout, TrashInventory, is_evicted, restores_whole_topic, source_of};
 use crate::Reason;
 use crate::copies::continues_in_log;
 
@@ -30,12 +31,13 @@ pub struct ChosenSources<'a> {
 impl<'a> ChosenSources<'a> {
     /// `last_logs` are the copies from the deletion of the topic.
     pub(super) fn choose(
+        trash: &TrashInventory,
+        topic: TopicId,
         reason: Reason,
-        layout: Option<&TopicLayout>,
         copies: &[&'a TrashCopy],
         last_logs: &[&'a TrashCopy],
-        silent_brokers: &BTreeSet<i32>,
     ) -> Self {
+        let (layout, silent_brokers) = (trash.topics.get(&topic), &trash.silent_brokers);
         let is_whole = restores_whole_topic(reason);
         let copies = by_partition(copies);
         let last_logs = by_partition(if is_whole { last_logs } else { &[] });
@@ -81,8 +83,8 @@ impl<'a> ChosenSources<'a> {
                 chosen.outdated.push(partition);
                 Some("is not in the trash".to_owned())
             };
-            let lacks_followers = reason == Reason::StartAdvanced
-                && layout.is_some_and(|layout| layout.unknown_starts.contains(&partition));
+            let key = TopicIdPartition::new(topic, partition);
+            let lacks_followers = reason == Reason::StartAdvanced && trash.unknown_starts.contains(&key);
             if let Some(loss) = loss.or_else(|| lacks_followers.then(|| UNKNOWN.to_owned())) {
                 let silent = state.and_then(|state| state.replicas.iter().find(is_silent));
                 let hint = silent.map(|id| format!(" (broker {id} may have more, but cannot list it)"));

@@ -49,7 +49,7 @@ fn inventory(partitions: usize, copies: Vec<TrashCopy>) -> TrashInventory {
     TrashInventory {
         copies,
         topics: topics.into(),
-        silent_brokers: BTreeSet::new(),
+        ..Default::default()
     }
 }
 
@@ -210,7 +210,7 @@ fn expired_records_return_from_the_object_store_rather_than_from_an_equal_disk()
 fn a_tiered_partition_with_an_unknown_log_start_may_have_deleted_records() {
     let mut trash = inventory(2, vec![copy(3, StartAdvanced, 0, 1, 0..10)]);
     assert!(trash.deletions()[0].sources.losses.is_empty());
-    trash.topics.get_mut(&id(3)).unwrap().unknown_starts = [0, 1].into();
+    trash.unknown_starts = [0, 1].map(|number| TopicIdPartition::new(id(3), number)).into();
     assert_eq!(
         trash.deletions()[0].sources.losses,
         [0, 1].map(|number| format!("partition {number} may lack its deleted records"))

@@ -40,8 +40,6 @@ struct TrashSurvey {
     inventory: TrashInventory,
     /// By running broker, without the copies. An error is the reason why it has not answered.
     replies: BTreeMap<i32, Result<v1::ListTrashReply, String>>,
-    /// See [`TopicLayout::unknown_starts`].
-    unknown_starts: Vec<TopicIdPartition>,
 }
 
 impl TrashSurvey {
@@ -60,13 +58,15 @@ impl TrashSurvey {
             let message = "The topic's name is empty or too long.";
             return Err(ApiError::refused(ErrorCode::InvalidRequest, message));
         }
-        let (starts, unknown_starts) = Box::pin(tiered_log_starts(call, name)).await;
+        let offsets = Box::pin(tiered_log_starts(call, name)).await;
         let image = call.gateway.metadata().image();
+        let starts = by_replica(&image, &offsets);
         let mut replies = list_trash(call, &image, name.unwrap_or_default(), starts, LIST_TIMEOUT).await;
         // The brokers may have been ahead of this gateway.
         let image = call.gateway.metadata().image();
         let mut inventory = TrashInventory {
             silent_brokers: image.brokers().map(|broker| broker.id.get()).collect(),
+            unknown_starts: unknown_starts(&image, name, &offsets).into_iter().collect(),
             ..Default::default()
         };
         for (id, reply) in &mut replies {
@@ -87,16 +87,10 @@ impl TrashSurvey {
         let ids: BTreeSet<TopicId> = ids.filter_map(|id| TopicId::from_slice(id)).chain(live).collect();
         let topics = ids.into_iter().filter_map(|id| Some((id, layout(&image, id)?)));
         inventory.topics = topics.collect();
-        for key in &unknown_starts {
-            if let Some(layout) = inventory.topics.get_mut(&key.topic_id) {
-                layout.unknown_starts.insert(key.partition);
-            }
-        }
         Ok(TrashSurvey {
             image,
             inventory,
             replies,
-            unknown_starts,
         })
     }
 
@@ -118,7 +112,7 @@ impl TrashSurvey {
             }
         }
         // One is enough, and keeps the list short.
-        problems.extend(self.unknown_starts.iter().find_map(|key| {
+        problems.extend(self.inventory.unknown_starts.iter().find_map(|key| {
             let (name, partition) = (&self.image.topic(key.topic_id)?.name, key.partition);
             Some(format!("the log start of {name}-{partition} is unknown"))
         }));
@@ -193,25 +187,27 @@ fn running_brokers(call: &Call, image: &Image) -> Vec<Broker> {
 /// For each broker, the log starts of its in-sync replicas of tiered partitions, if records were deleted.
 type LogStarts = BTreeMap<BrokerId, Vec<v1::TieredLogStart>>;
 
-/// A follower needs them to offer its deleted records, which the leader may never have had. Also returns the partitions
-/// whose leaders have not answered in time.
-async fn tiered_log_starts(call: &Call, name: Option<&str>) -> (LogStarts, Vec<TopicIdPartition>) {
+/// A follower needs them to offer its deleted records, which the leader may never have had.
+async fn tiered_log_starts(call: &Call, name: Option<&str>) -> BTreeMap<TopicIdPartition, Offset> {
     let (deadline, mut offsets) = (Deadline::after(LOOKUP_TIMEOUT), BTreeMap::new());
     loop {
         let image = call.gateway.metadata().image();
-        let mut unknown = tiered_partitions(&image, name);
-        unknown.retain(|key| !offsets.contains_key(key));
+        let unknown = unknown_starts(&image, name, &offsets);
         offsets.extend(leader_offsets(call, &image, &unknown, EARLIEST).await);
-        unknown.retain(|key| !offsets.contains_key(key));
-        if unknown.is_empty() || deadline.left() < LOOKUP_PAUSE {
-            return (by_replica(&image, offsets), unknown);
+        let image = call.gateway.metadata().image();
+        if unknown_starts(&image, name, &offsets).is_empty() || deadline.left() < LOOKUP_PAUSE {
+            return offsets;
         }
         sleep(LOOKUP_PAUSE).await;
     }
 }
 
-/// Only those with a leader. The complete replicas of the others are stopped, or wait for a restore.
-fn tiered_partitions(image: &Image, name: Option<&str>) -> Vec<TopicIdPartition> {
+/// Only tiered partitions with a leader. The complete replicas of the others are stopped, or wait for a restore.
+fn unknown_starts(
+    image: &Image,
+    name: Option<&str>,
+    known: &BTreeMap<TopicIdPartition, Offset>,
+) -> Vec<TopicIdPartition> {
     let is_listed =
         |topic: &&TopicImage| topic.may_have_remote_data && name.is_none_or(|name| *topic.name == *name);
     let keys = image.topics().filter(is_listed).flat_map(|topic| {
@@ -219,12 +215,12 @@ fn tiered_partitions(image: &Image, name: Option<&str>) -> Vec<TopicIdPartition>
         let led = partitions.filter(|(_, state)| state.leader.is_some() && !state.restoring);
         led.map(|(number, _)| TopicIdPartition::new(topic.id, *number))
     });
-    keys.collect()
+    keys.filter(|key| !known.contains_key(key)).collect()
 }
 
-fn by_replica(image: &Image, offsets: BTreeMap<TopicIdPartition, Offset>) -> LogStarts {
+fn by_replica(image: &Image, offsets: &BTreeMap<TopicIdPartition, Offset>) -> LogStarts {
     let mut starts = LogStarts::new();
-    for (key, offset) in offsets.into_iter().filter(|(_, offset)| *offset > 0) {
+    for (&key, &offset) in offsets.iter().filter(|(_, offset)| **offset > 0) {
         for id in image.partition(key).into_iter().flat_map(|state| &state.isr) {
             starts.entry(*id).or_default().push(v1::TieredLogStart {
                 topic_id: topic_id_bytes(key.topic_id),
