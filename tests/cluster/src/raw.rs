@@ -95,8 +95,13 @@ impl RawClient {
 
     /// Returns the next correlation id and reply, which must match the request's type and version.
     pub async fn receive<R: Response>(&mut self, version: i16) -> (i32, R) {
-        let frame = self.frame().await.expect("a reply, not a closed connection");
-        decode_response_frame(frame, version).expect("a reply of the version asked for")
+        let reply = self.try_receive(version).await;
+        reply.expect("a reply, not a closed connection")
+    }
+
+    async fn try_receive<R: Response>(&mut self, version: i16) -> Option<(i32, R)> {
+        let decoded = decode_response_frame(self.frame().await?, version);
+        Some(decoded.expect("a reply of the version asked for"))
     }
 
     /// Sends a request and waits for its reply. No other request may be in flight.
@@ -108,8 +113,7 @@ impl RawClient {
     /// Like [`call`](Self::call), but returns `None` if the server closes the connection.
     pub async fn try_call<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
         let sent = self.send(version, request).await;
-        let decoded = decode_response_frame(self.frame().await?, version);
-        let (answered, response) = decoded.expect("a reply of the version asked for");
+        let (answered, response) = self.try_receive(version).await?;
         assert_eq!(answered, sent, "the correlation id");
         Some(response)
     }
