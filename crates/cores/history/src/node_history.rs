@@ -1,6 +1,7 @@
 //! What the active controller knows about brokers and gateways: their last reports, and how their processes ended.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 
 use strom_proto::v1::node_description::State;
 use strom_proto::v1::{NodeDescription, NodeRun, NodeStatus};
@@ -30,7 +31,7 @@ pub enum NodeName {
         machine: String,
         addresses: Vec<String>,
         /// Gateways behind a load balancer advertise the same addresses, and can share a machine.
-        admin_port: Option<String>,
+        admin_socket: String,
     },
 }
 
@@ -39,7 +40,11 @@ impl NodeName {
         let gateway = || NodeName::Gateway {
             machine: status.machine.clone(),
             addresses: status.addresses.clone(),
-            admin_port: gateway_admin_port(status).map(str::to_owned),
+            admin_socket: status
+                .bound_addresses
+                .first()
+                .map_or(admin_port(status), String::as_str)
+                .to_owned(),
         };
         status.broker_id.map_or_else(gateway, NodeName::Broker)
     }
@@ -113,21 +118,27 @@ impl NodeHistory {
     }
 }
 
-/// Two such gateways cannot run at once. Releases before 0.5 report only their admin address.
+/// Two such gateways cannot run at once. Releases before 0.5 do not report their sockets, so their addresses stand in.
 fn share_a_socket(one: &NodeStatus, other: &NodeStatus) -> bool {
-    if one.machine != other.machine {
+    if one.machine != other.machine || one.broker_id.or(other.broker_id).is_some() {
         return false;
     }
     if one.bound_addresses.is_empty() || other.bound_addresses.is_empty() {
-        return gateway_admin_port(one).is_some_and(|port| gateway_admin_port(other) == Some(port));
+        return admin_port(one) == admin_port(other) || one.addresses == other.addresses;
     }
-    let mut sockets = one.bound_addresses.iter();
-    sockets.any(|socket| other.bound_addresses.contains(socket))
+    let collide = |one: SocketAddr, other: SocketAddr| {
+        one.port() == other.port()
+            && (one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified())
+    };
+    sockets(one).any(|socket| sockets(other).any(|other| collide(socket, other)))
 }
 
-fn gateway_admin_port(status: &NodeStatus) -> Option<&str> {
-    let (_, port) = status.admin_address.rsplit_once(':')?;
-    status.broker_id.is_none().then_some(port)
+fn sockets(status: &NodeStatus) -> impl Iterator<Item = SocketAddr> {
+    status.bound_addresses.iter().filter_map(|text| text.parse().ok())
+}
+
+fn admin_port(status: &NodeStatus) -> &str {
+    status.admin_address.rsplit(':').next().unwrap_or_default()
 }
 
 fn limit_keys(status: &mut NodeStatus) {
@@ -253,7 +264,7 @@ mod tests {
         NodeStatus {
             addresses: vec!["balancer:9092".to_owned()],
             admin_address: admin.to_owned(),
-            bound_addresses: vec![kafka.to_owned(), admin.to_owned()],
+            bound_addresses: vec![admin.to_owned(), kafka.to_owned()],
             incarnation: vec![incarnation].into(),
             ..NodeStatus::default()
         }
@@ -264,7 +275,9 @@ mod tests {
         for (kafka, admin, runs) in [
             ("10.0.0.1:9092", "10.0.0.1:40001", vec![1]),
             ("10.0.0.1:9093", "10.0.0.1:9644", vec![1]),
+            ("0.0.0.0:9092", "0.0.0.0:9644", vec![1]),
             ("10.0.0.1:9093", "10.0.0.1:9645", vec![0, 0]),
+            ("10.0.0.2:9092", "10.0.0.2:9644", vec![0, 0]),
         ] {
             for ended in [1, 15] {
                 let (mut nodes, first) = (NodeHistory::default(), twin(1, "10.0.0.1:9092", "10.0.0.1:9644"));
@@ -281,12 +294,12 @@ mod tests {
     }
 
     #[test]
-    fn the_same_ports_on_another_interface_belong_to_another_gateway() {
-        let (mut nodes, mut second) = (NodeHistory::default(), twin(2, "10.0.0.2:9092", "10.0.0.2:9644"));
-        second.addresses = vec!["10.0.0.2:9092".to_owned()];
-        nodes.record(at(0), 1, twin(1, "10.0.0.1:9092", "10.0.0.1:9644"));
-        nodes.record(at(20), 2, second);
-        assert_eq!(nodes.describe(at(20)).len(), 2);
+    fn a_gateway_that_does_not_report_its_sockets_returns_with_another_admin_port() {
+        let (mut nodes, mut old) = (NodeHistory::default(), twin(1, "10.0.0.1:9092", "10.0.0.1:40001"));
+        old.bound_addresses.clear();
+        nodes.record(at(0), 1, old);
+        nodes.record(at(20), 2, twin(2, "10.0.0.1:9092", "10.0.0.1:40002"));
+        assert_eq!(nodes.describe(at(20)).len(), 1);
     }
 
     #[test]

@@ -40,7 +40,7 @@ impl StatusSources<'_> {
         let (gateway, listeners) = (self.gateway, &self.registration.listeners);
         let names = configured_keys(gateway.config().settings.static_layer());
         let (jaas_users, mut log) = (self.jaas_users(), UnsafeSettingsLog::default());
-        let bound = self.listener_addresses.iter().chain([&self.admin_address]);
+        let bound = [&self.admin_address].into_iter().chain(&self.listener_addresses);
         let status = || v1::NodeStatus {
             addresses: listeners.iter().map(address).collect(),
             problems: [schema_id_conflicts(gateway), log.record(self.unsafe_settings())].concat(),
