@@ -7,9 +7,10 @@ use strom_types::{TopicPartition, quantity};
 
 use super::catch_up::CatchUp;
 use super::restarts::{RESTART_MS_MAX, was_just_stopped};
-use crate::facts::{Facts, PartitionFacts};
+use crate::facts::{Facts, PartitionFacts, Placement};
 use crate::finding::FindingKind::{
-    NearlyFullDisk, NoLeader, NoQuorum, OutdatedLeader, ReplicasOutOfSync, Restarting, UnreachableAddress,
+    BadMachine, BadZone, CutOffNode, HangingBroker, NearlyFullDisk, NoLeader, NoQuorum, OutdatedLeader,
+    ReplicasOutOfSync, Restarting, SlowNode, UnreachableAddress,
 };
 use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
@@ -70,7 +71,9 @@ pub(super) fn explains_replica(finding: &Finding, id: i32, key: Option<&TopicPar
 /// The brokers that are responsible for a partition's shortage. `None` = no broker is.
 ///
 /// Without a leader, no replica can catch up. So a missing one says nothing about a broker that has no other problem.
+/// Neither does it if the leader is hard to reach, and has lost all followers.
 fn responsible_brokers(
+    facts: &Facts,
     key: &TopicPartition,
     partition: &PartitionFacts,
     findings: &[Finding],
@@ -80,13 +83,35 @@ fn responsible_brokers(
             .iter()
             .any(|finding| explains_replica(finding, id, Some(key)))
     };
-    let missing = partition.missing.iter().copied();
-    let responsible = missing.filter(|id| partition.has_leader || has_problem(*id));
+    let placement = facts.placement_of(key);
+    let leader = placement
+        .filter(|one| !has_follower(facts, key, partition, one))
+        .and_then(|one| one.leader);
+    let bad_leader = leader.filter(|id| findings.iter().any(|one| hinders_followers(one, *id)));
+    let responsible = partition.missing.iter().filter_map(|&id| match has_problem(id) {
+        true => Some(id),
+        false => partition.has_leader.then(|| bad_leader.unwrap_or(id)),
+    });
     let mut brokers: Vec<_> = responsible.map(Some).collect();
     if brokers.is_empty() && !partition.has_leader {
         brokers.push(None);
     }
     brokers
+}
+
+fn has_follower(
+    facts: &Facts,
+    key: &TopicPartition,
+    partition: &PartitionFacts,
+    placement: &Placement,
+) -> bool {
+    partition.missing.len() + 1 < settled(facts, key, placement.replicas.len())
+}
+
+/// A single bad link does not count, because it is a finding about both of its ends.
+fn hinders_followers(finding: &Finding, leader: i32) -> bool {
+    [CutOffNode, SlowNode, BadMachine, BadZone, HangingBroker].contains(&finding.kind)
+        && explains_replicas(finding, leader)
 }
 
 /// A broker leaves the ISR before it is fenced. After its restart, the last report may still be of the former process.
@@ -118,7 +143,7 @@ fn deserted_leaders(facts: &Facts, findings: &[Finding]) -> BTreeMap<i32, BTreeS
                 leaders_of.entry(*id).or_default().insert(leader);
             }
         }
-        if partition.missing.len() + 1 < settled(facts, key, placement.replicas.len()) {
+        if has_follower(facts, key, partition, placement) {
             followed.insert(leader);
         }
     }
@@ -165,7 +190,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
         leader.map_or(id, |(leader, _)| *leader)
     };
     for (key, partition) in &facts.partitions {
-        let responsible = responsible_brokers(key, partition, findings).into_iter();
+        let responsible = responsible_brokers(facts, key, partition, findings).into_iter();
         for broker in BTreeSet::from_iter(responsible.map(|broker| broker.map(suspect))) {
             let explains =
                 |finding: &Finding| broker.is_some_and(|id| explains_replica(finding, id, Some(key)));

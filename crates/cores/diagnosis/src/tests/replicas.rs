@@ -1,9 +1,11 @@
 //! Missing replicas and moves: whom they are blamed on, which settings are quoted, and when the cluster is unhealthy.
 
+use strom_proto::v1::link_problem::State::{Bypassed, Silent};
 use strom_proto::v1::node_description::State;
 use strom_proto::v1::{FollowerLag, NodeProblem, ReplicationThrottle, node_problem};
 use strom_types::TopicPartition;
 
+use super::network::{assert_finding, cluster, report};
 use super::{causes, healthy, status};
 use crate::{AddressFault, Facts, MoveFacts, PartitionFacts, Placement, QuorumFacts, diagnose};
 
@@ -151,6 +153,28 @@ fn a_leader_that_all_followers_leave_is_the_suspect() {
             .iter()
             .all(|cause| cause.contains("The replicas of"))
     );
+}
+
+#[test]
+fn followers_are_not_blamed_for_a_leader_that_nobody_reaches() {
+    let mut facts = cluster(3);
+    report(&mut facts, &[0, 2], &[1], Silent, "");
+    facts.nodes.demoted_brokers.push(1);
+    status(&mut facts, 0).uptime_ms = 20_000;
+    lose(&mut facts, "orders", 1, &[0, 2], 2);
+    assert_finding(&facts, "Failure: The links to broker 1 are broken", &["orders-0"]);
+
+    // The other follower shows that the leader can be followed.
+    lose(&mut facts, "orders", 1, &[0], 2);
+    let own = "Notice: The replicas of broker 0 are catching up after its start".to_owned();
+    assert!(causes(&facts).contains(&own));
+
+    // A single link says nothing about the leader's other followers.
+    let mut facts = cluster(3);
+    report(&mut facts, &[2], &[1], Bypassed, "");
+    lose(&mut facts, "orders", 1, &[0, 2], 1);
+    let own = "Warning: The replicas of broker 0 are not in sync".to_owned();
+    assert!(causes(&facts).contains(&own));
 }
 
 #[test]
