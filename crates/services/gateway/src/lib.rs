@@ -13,6 +13,7 @@ mod client_problems;
 mod client_telemetry;
 mod config;
 mod connected_clients;
+mod coordinator_lookups;
 mod error;
 mod error_codes;
 mod fetch_sessions;

@@ -88,9 +88,13 @@ impl Redirects {
 /// Whether a client library returns to the leader when the follower to which it was redirected stops. Java's client and
 /// recent versions of librdkafka do. franz-go and KafkaJS can wait for that follower for minutes.
 pub(crate) fn returns_to_leader(software: &str, version: &str) -> bool {
-    let is_librdkafka = software.starts_with("confluent-kafka-") || software.contains("rdkafka");
     software == JAVA_CLIENT
-        || is_librdkafka && librdkafka_version(version).is_some_and(|found| found >= LIBRDKAFKA_MIN)
+        || is_librdkafka(software) && librdkafka_version(version).is_some_and(|found| found >= LIBRDKAFKA_MIN)
+}
+
+/// Its bindings send their own names.
+pub(crate) fn is_librdkafka(software: &str) -> bool {
+    software.starts_with("confluent-kafka-") || software.contains("rdkafka")
 }
 
 /// The major and minor version. Some bindings put their own version first, as in `2.3.0-rdkafka-2.2.0`.

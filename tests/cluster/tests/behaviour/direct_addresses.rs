@@ -1,11 +1,12 @@
 //! Clients are sent to the gateways in the brokers' processes.
 
+use rdkafka::producer::{FutureRecord, Producer};
 use strom_cluster::codes::*;
 use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::*;
 use strom_cluster::requests::*;
-use strom_cluster::until;
-use strom_kafka_codec::messages::{ApiVersionsRequest, MetadataRequest};
+use strom_cluster::{PATIENCE, librdkafka, until};
+use strom_kafka_codec::messages::{ApiVersionsRequest, FindCoordinatorRequest, MetadataRequest};
 use strom_testkit::{Cluster, ClusterBuilder, Member};
 
 const TOPIC: &str = "direct";
@@ -109,6 +110,56 @@ async fn every_gateway_returns_the_direct_addresses_of_live_brokers() {
     wait_for_addresses(&cluster, FREE_STANDING, &[0, 1]).await;
     cluster.restart(Member::Broker(2)).await;
     wait_for_addresses(&cluster, FREE_STANDING, &[0, 1, 2]).await;
+}
+
+async fn transactional_id_at(raw: &mut RawClient, broker: i32) -> String {
+    for number in 0..100 {
+        let id = format!("shop-{number}");
+        let request = FindCoordinatorRequest {
+            key: id.clone().into(),
+            key_type: 1,
+            ..Default::default()
+        };
+        if raw.call(2, &request).await.node_id == broker {
+            return id;
+        }
+    }
+    panic!("broker {broker} coordinates no transactions");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn librdkafka_follows_its_transaction_coordinator_to_another_gateway() {
+    // Broker 2 has no gateway of its own.
+    let mut cluster = builder().gateways(2).start().await;
+    let mut raw = RawClient::connect(&cluster.gateway(1)).await;
+    create_topic(&mut raw, TOPIC, 1, &[]).await;
+    assert_eq!(reassign(&cluster, TOPIC, 0, Some(&[0])).await, NONE);
+    until("the partition has moved", || async {
+        let mut raw = RawClient::connect(&cluster.gateway(1)).await;
+        let partition = describe_topic(&mut raw, TOPIC, false).await.partitions.pop()?;
+        (partition.replica_nodes == [0]).then_some(())
+    })
+    .await;
+    // This creates the coordinators.
+    let first = librdkafka::producer_with(&cluster.gateway(1), &[("transactional.id", "first")]);
+    first.init_transactions(PATIENCE).unwrap();
+    drop(first);
+    let id = transactional_id_at(&mut raw, 2).await;
+
+    // Without gateway 0, the producer reaches its coordinator through gateway 1.
+    cluster.stop(Member::Broker(0)).await;
+    let producer = librdkafka::producer_with(&cluster.gateway(1), &[("transactional.id", &id)]);
+    producer.init_transactions(PATIENCE).unwrap();
+    cluster.restart(Member::Broker(0)).await;
+    let transact = async || {
+        producer.begin_transaction().unwrap();
+        let record = FutureRecord::to(TOPIC).key("k").payload("v");
+        producer.send(record, PATIENCE).await.unwrap();
+        producer.commit_transaction(PATIENCE).unwrap();
+    };
+    transact().await;
+    cluster.stop(Member::Broker(1)).await;
+    transact().await;
 }
 
 #[tokio::test]

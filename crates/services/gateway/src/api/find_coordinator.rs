@@ -16,6 +16,7 @@ use super::nodes::Node;
 use super::transactions::{check_level, upgrade_hint};
 use super::{Call, Start};
 use crate::error_codes::{error_text, kafka};
+use crate::nearest_replica::is_librdkafka;
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -79,7 +80,7 @@ fn answer(
     allowed: Result<(), ErrorCode>,
 ) -> Coordinator {
     let found = match allowed {
-        Ok(()) => find(image, topic, &key),
+        Ok(()) => find(call, image, topic, &key),
         Err(code) => Err((code, code.name().to_owned())),
     };
     let (node, error, message) = match found {
@@ -97,6 +98,7 @@ fn answer(
 }
 
 fn find<'a>(
+    call: &Call,
     image: &'a Image,
     topic: Option<&str>,
     key: &str,
@@ -108,7 +110,18 @@ fn find<'a>(
     if topic == TRANSACTION_STATE_TOPIC {
         check_level(image).map_err(|code| (code, upgrade_hint(image)))?;
     }
-    coordinator_id(image, topic, key)
+    let broker = coordinator_id(image, topic, key)
         .and_then(|id| image.broker(id).ok_or(ErrorCode::CoordinatorNotAvailable))
-        .map_err(|code| (code, "The coordinator is not available.".to_owned()))
+        .map_err(|code| (code, "The coordinator is not available.".to_owned()))?;
+    let connection = &call.connection;
+    if topic == TRANSACTION_STATE_TOPIC
+        && connection.software.name().is_some_and(is_librdkafka)
+        && !connection
+            .coordinator_lookups
+            .allows(call.gateway.clock().mono(), broker.id)
+    {
+        let message = "The coordinator's address may have changed. Ask again.";
+        return Err((ErrorCode::CoordinatorNotAvailable, message.to_owned()));
+    }
+    Ok(broker)
 }

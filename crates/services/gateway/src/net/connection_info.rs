@@ -11,6 +11,7 @@ use strom_types::{BrokerId, Mono};
 use thiserror::Error;
 
 use super::{Address, ClientSoftware, ConnectionActivity, ReplyLimit, RequestFailure, Throttle};
+use crate::coordinator_lookups::CoordinatorLookups;
 use crate::login::Login;
 use crate::nearest_replica::{FollowerReads, Redirects};
 use crate::read_position::ReadPosition;
@@ -34,6 +35,7 @@ pub(crate) struct ConnectionInfo {
     pub reply_limit: ReplyLimit,
     pub follower_reads: FollowerReads,
     pub redirects: Redirects,
+    pub coordinator_lookups: CoordinatorLookups,
     pub throttle: Throttle,
     pub share_sessions: ShareSessions,
 }

@@ -29,6 +29,7 @@ use super::listener_security::{AdmittedClient, ListenerSecurity};
 use super::rack_outages::close_connections_after_outages;
 use super::stalls::StallDetector;
 use super::unauthenticated::{LoginWatch, UnauthenticatedConnection, UnauthenticatedConnections};
+use crate::coordinator_lookups::CoordinatorLookups;
 use crate::gateway_state::GatewayState;
 use crate::nearest_replica::{FollowerReads, Redirects};
 use crate::net::{
@@ -369,6 +370,7 @@ impl Listeners {
             reply_limit: ReplyLimit::default(),
             follower_reads: FollowerReads::default(),
             redirects: Redirects::default(),
+            coordinator_lookups: CoordinatorLookups::default(),
             throttle: Throttle::default(),
             share_sessions: ShareSessions::default(),
         };

@@ -177,6 +177,7 @@ pub(super) fn connection_of(principal: Principal, broker: Option<i32>) -> Arc<Co
         reply_limit: Default::default(),
         follower_reads: Default::default(),
         redirects: Default::default(),
+        coordinator_lookups: Default::default(),
         throttle: Default::default(),
         share_sessions: Default::default(),
     })
