@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strom_proto::v1::link_problem::State;
 use strom_proto::v1::node_problem::Kind;
 use strom_types::{TopicPartition, quantity};
 
 use super::catch_up::CatchUp;
 use super::restarts::{RESTART_MS_MAX, was_just_stopped};
-use crate::facts::{Facts, PartitionFacts, Placement};
+use crate::facts::{Facts, PartitionFacts};
 use crate::finding::FindingKind::{
-    BadMachine, BadZone, CutOffNode, HangingBroker, NearlyFullDisk, NoLeader, NoQuorum, OutdatedLeader,
-    ReplicasOutOfSync, Restarting, SlowNode, UnreachableAddress,
+    NearlyFullDisk, NoLeader, NoQuorum, OutdatedLeader, ReplicasOutOfSync, Restarting, UnreachableAddress,
 };
 use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
@@ -71,7 +71,7 @@ pub(super) fn explains_replica(finding: &Finding, id: i32, key: Option<&TopicPar
 /// The brokers that are responsible for a partition's shortage. `None` = no broker is.
 ///
 /// Without a leader, no replica can catch up. So a missing one says nothing about a broker that has no other problem.
-/// Neither does it if the leader is hard to reach, and has lost all followers.
+/// Neither does it if that broker has a bad link to a leader that has a problem.
 fn responsible_brokers(
     facts: &Facts,
     key: &TopicPartition,
@@ -83,14 +83,11 @@ fn responsible_brokers(
             .iter()
             .any(|finding| explains_replica(finding, id, Some(key)))
     };
-    let placement = facts.placement_of(key);
-    let leader = placement
-        .filter(|one| !has_follower(facts, key, partition, one))
-        .and_then(|one| one.leader);
-    let bad_leader = leader.filter(|id| findings.iter().any(|one| hinders_followers(one, *id)));
+    let leader = facts.placement_of(key).and_then(|placement| placement.leader);
+    let bad_leader = |id| leader.filter(|leader| has_bad_link(facts, id, *leader) && has_problem(*leader));
     let responsible = partition.missing.iter().filter_map(|&id| match has_problem(id) {
         true => Some(id),
-        false => partition.has_leader.then(|| bad_leader.unwrap_or(id)),
+        false => partition.has_leader.then(|| bad_leader(id).unwrap_or(id)),
     });
     let mut brokers: Vec<_> = responsible.map(Some).collect();
     if brokers.is_empty() && !partition.has_leader {
@@ -99,19 +96,16 @@ fn responsible_brokers(
     brokers
 }
 
-fn has_follower(
-    facts: &Facts,
-    key: &TopicPartition,
-    partition: &PartitionFacts,
-    placement: &Placement,
-) -> bool {
-    partition.missing.len() + 1 < settled(facts, key, placement.replicas.len())
-}
-
-/// A single bad link does not count, because it is a finding about both of its ends.
-fn hinders_followers(finding: &Finding, leader: i32) -> bool {
-    [CutOffNode, SlowNode, BadMachine, BadZone, HangingBroker].contains(&finding.kind)
-        && explains_replicas(finding, leader)
+/// Replication works through a tunnel.
+fn has_bad_link(facts: &Facts, follower: i32, leader: i32) -> bool {
+    let status = facts.broker_status(follower).into_iter();
+    status.flat_map(|(_, status)| &status.link_problems).any(|link| {
+        link.state() != State::Bypassed
+            && link
+                .peer
+                .as_ref()
+                .is_some_and(|peer| peer.broker_id == Some(leader))
+    })
 }
 
 /// A broker leaves the ISR before it is fenced. After its restart, the last report may still be of the former process.
@@ -143,7 +137,7 @@ fn deserted_leaders(facts: &Facts, findings: &[Finding]) -> BTreeMap<i32, BTreeS
                 leaders_of.entry(*id).or_default().insert(leader);
             }
         }
-        if has_follower(facts, key, partition, placement) {
+        if partition.missing.len() + 1 < settled(facts, key, placement.replicas.len()) {
             followed.insert(leader);
         }
     }

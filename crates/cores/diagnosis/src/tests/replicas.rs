@@ -163,18 +163,20 @@ fn followers_are_not_blamed_for_a_leader_that_nobody_reaches() {
     status(&mut facts, 0).uptime_ms = 20_000;
     lose(&mut facts, "orders", 1, &[0, 2], 2);
     assert_finding(&facts, "Failure: The links to broker 1 are broken", &["orders-0"]);
+}
 
-    // The other follower shows that the leader can be followed.
+#[test]
+fn a_follower_that_reaches_its_leader_through_a_tunnel_keeps_its_own_finding() {
+    let mut facts = cluster(4);
+    report(&mut facts, &[0, 3], &[1], Bypassed, "");
     lose(&mut facts, "orders", 1, &[0], 2);
-    let own = "Notice: The replicas of broker 0 are catching up after its start".to_owned();
-    assert!(causes(&facts).contains(&own));
-
-    // A single link says nothing about the leader's other followers.
-    let mut facts = cluster(3);
-    report(&mut facts, &[2], &[1], Bypassed, "");
-    lose(&mut facts, "orders", 1, &[0, 2], 1);
-    let own = "Warning: The replicas of broker 0 are not in sync".to_owned();
-    assert!(causes(&facts).contains(&own));
+    let mut found = causes(&facts);
+    found.sort();
+    let expected = [
+        "Warning: The links to broker 1 are broken",
+        "Warning: The replicas of broker 0 are not in sync",
+    ];
+    assert_eq!(found, expected);
 }
 
 #[test]
