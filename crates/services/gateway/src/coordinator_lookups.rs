@@ -4,37 +4,27 @@
 //! address is dead also stops being the coordinator. In Strom, only its gateway may be gone.
 
 use strom_locks::Mutex;
-use strom_types::{BrokerId, Mono};
+use strom_types::BrokerId;
 
 /// librdkafka repeats each successful lookup once. An error in that reply would close a working connection, again and again.
 const ANSWERS_MAX: u8 = 2;
-/// A client that cannot connect asks after each attempt. By default, it waits at most 10 s between them.
-const SERIES_GAP_MS_MAX: u64 = 30_000;
 
-/// The latest lookups of a transaction coordinator on one connection, as far as they had the same answer.
+/// The transaction coordinator that a connection's last lookup has returned, and how many in a row have returned it.
+///
+/// Their times do not matter. If the old address drops packets, each attempt to connect takes as long as the client allows.
 #[derive(Debug, Default)]
-pub(crate) struct CoordinatorLookups(Mutex<Option<Series>>);
-
-#[derive(Clone, Copy, Debug)]
-struct Series {
-    coordinator: BrokerId,
-    answers: u8,
-    last: Mono,
-}
+pub(crate) struct CoordinatorLookups(Mutex<Option<(BrokerId, u8)>>);
 
 impl CoordinatorLookups {
-    /// A client that keeps asking for the same coordinator cannot reach it. One lookup must then fail.
-    pub(crate) fn allows(&self, now: Mono, coordinator: BrokerId) -> bool {
-        let mut series = self.0.lock();
-        let continued = series
-            .filter(|one| one.coordinator == coordinator && now.ms_since(one.last) <= SERIES_GAP_MS_MAX);
-        let answers = continued.map_or(0, |one| one.answers);
-        *series = (answers < ANSWERS_MAX).then_some(Series {
-            coordinator,
-            answers: answers + 1,
-            last: now,
-        });
-        series.is_some()
+    /// A client that keeps asking for the same coordinator may be unable to reach it. One lookup must then fail.
+    pub(crate) fn allows(&self, coordinator: BrokerId) -> bool {
+        let mut last = self.0.lock();
+        let answers = match *last {
+            Some((id, answers)) if id == coordinator => answers,
+            _ => 0,
+        };
+        *last = (answers < ANSWERS_MAX).then_some((coordinator, answers + 1));
+        last.is_some()
     }
 }
 
@@ -42,20 +32,10 @@ impl CoordinatorLookups {
 mod tests {
     use super::*;
 
-    fn refused(lookups: &[(u64, i32)]) -> Vec<u64> {
-        let connection = CoordinatorLookups::default();
-        let is_allowed = |second: u64, id| connection.allows(Mono(second * 1_000_000_000), BrokerId(id));
-        let refused = lookups.iter().filter(|(second, id)| !is_allowed(*second, *id));
-        refused.map(|(second, _)| *second).collect()
-    }
-
     #[test]
     fn every_third_equal_answer_is_refused() {
-        assert_eq!(refused(&[1, 2, 3, 4, 5, 6, 7].map(|second| (second, 1))), [3, 6]);
-    }
-
-    #[test]
-    fn a_new_coordinator_or_a_pause_begins_a_new_series() {
-        assert!(refused(&[(0, 1), (1, 1), (2, 2), (3, 2), (600, 2), (601, 2)]).is_empty());
+        let lookups = CoordinatorLookups::default();
+        let allowed = [1, 1, 2, 2, 2, 2, 2, 2].map(|id| lookups.allows(BrokerId(id)));
+        assert_eq!(allowed, [true, true, true, true, false, true, true, false]);
     }
 }

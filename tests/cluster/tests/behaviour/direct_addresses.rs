@@ -130,7 +130,7 @@ async fn transactional_id_at(raw: &mut RawClient, broker: i32) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn librdkafka_follows_its_transaction_coordinator_to_another_gateway() {
     // Broker 2 has no gateway of its own.
-    let mut cluster = builder().gateways(2).start().await;
+    let mut cluster = builder().controllers(3).gateways(2).start().await;
     let mut raw = RawClient::connect(&cluster.gateway(1)).await;
     create_topic(&mut raw, TOPIC, 1, &[]).await;
     assert_eq!(reassign(&cluster, TOPIC, 0, Some(&[0])).await, NONE);

@@ -116,9 +116,7 @@ fn find<'a>(
     let connection = &call.connection;
     if topic == TRANSACTION_STATE_TOPIC
         && connection.software.name().is_some_and(is_librdkafka)
-        && !connection
-            .coordinator_lookups
-            .allows(call.gateway.clock().mono(), broker.id)
+        && !connection.coordinator_lookups.allows(broker.id)
     {
         let message = "The coordinator's address may have changed. Ask again.";
         return Err((ErrorCode::CoordinatorNotAvailable, message.to_owned()));
