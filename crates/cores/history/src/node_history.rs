@@ -271,6 +271,28 @@ mod tests {
     }
 
     #[test]
+    fn gateways_of_one_machine_can_advertise_the_same_address() {
+        let (first, mut second) = (
+            twin(1, "[::]:9092", "[::]:9644"),
+            twin(2, "[::]:9093", "[::]:9645"),
+        );
+        second.is_stopping = true;
+        let mut nodes = NodeHistory::default();
+        nodes.record(at(0), 1, first.clone());
+        nodes.record(at(0), 2, second);
+        // The second one returns with another admin port.
+        nodes.record(at(1), 3, twin(3, "[::]:9093", "[::]:9646"));
+        nodes.record(at(2), 1, first);
+        let described = nodes.describe(at(2));
+        let runs = Vec::from_iter(described.iter().map(|node| node.earlier_runs.len()));
+        assert_eq!(runs, [0, 1]);
+        // Both hang, and a third one starts.
+        let later = at(60);
+        nodes.record(later, 4, twin(4, "[::]:9094", "[::]:9647"));
+        assert_eq!(nodes.describe(later).len(), 3);
+    }
+
+    #[test]
     fn only_a_gateway_with_one_of_its_sockets_takes_the_record_of_a_silent_or_crashed_one() {
         for (kafka, admin, runs) in [
             ("10.0.0.1:9092", "10.0.0.1:40001", vec![1]),
