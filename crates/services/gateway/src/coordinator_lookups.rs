@@ -1,12 +1,16 @@
 //! Makes librdkafka follow its transaction coordinator to another gateway.
 //!
-//! It keeps the coordinator's first address until FindCoordinator names another broker, or fails. In Kafka, a broker whose
-//! address is dead also stops being the coordinator. In Strom, only its gateway may be gone.
+//! It takes the coordinator's address from its metadata, and keeps it until FindCoordinator names another broker. In Kafka, a
+//! broker whose address is dead also stops being the coordinator. In Strom, only its gateway may be gone.
 
 use strom_locks::Mutex;
 use strom_types::BrokerId;
 
-/// librdkafka repeats each successful lookup once. An error in that reply would close a working connection, again and again.
+/// No broker has this id, so librdkafka drops the address and refreshes its metadata. After an error or -1, it would return to
+/// the same address until its next regular refresh, which takes five minutes by default.
+pub(crate) const UNKNOWN_BROKER: i32 = -2;
+
+/// librdkafka repeats each successful lookup once. Another id in that reply would close a working connection, again and again.
 const ANSWERS_MAX: u8 = 2;
 
 /// The transaction coordinator that a connection's last lookup has returned, and how many in a row have returned it.
@@ -16,7 +20,8 @@ const ANSWERS_MAX: u8 = 2;
 pub(crate) struct CoordinatorLookups(Mutex<Option<(BrokerId, u8)>>);
 
 impl CoordinatorLookups {
-    /// A client that keeps asking for the same coordinator may be unable to reach it. One lookup must then fail.
+    /// A client that keeps asking for the same coordinator may be unable to reach it. One lookup must then return
+    /// [`UNKNOWN_BROKER`].
     pub(crate) fn allows(&self, coordinator: BrokerId) -> bool {
         let mut last = self.0.lock();
         let answers = match *last {

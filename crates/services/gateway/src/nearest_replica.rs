@@ -7,8 +7,7 @@ use strom_locks::Mutex;
 use strom_metadata::{Image, PartitionState};
 use strom_types::{BrokerId, Mono, TopicIdPartition};
 
-/// The name with which Kafka's own client identifies itself.
-pub(crate) const JAVA_CLIENT: &str = "apache-kafka-java";
+use crate::net::{JAVA_CLIENT, is_librdkafka};
 
 /// How long a consumer reads from the leader after a follower has failed to answer it.
 const LEADER_ONLY: Duration = Duration::from_secs(60);
@@ -90,11 +89,6 @@ impl Redirects {
 pub(crate) fn returns_to_leader(software: &str, version: &str) -> bool {
     software == JAVA_CLIENT
         || is_librdkafka(software) && librdkafka_version(version).is_some_and(|found| found >= LIBRDKAFKA_MIN)
-}
-
-/// Its bindings send their own names.
-pub(crate) fn is_librdkafka(software: &str) -> bool {
-    software.starts_with("confluent-kafka-") || software.contains("rdkafka")
 }
 
 /// The major and minor version. Some bindings put their own version first, as in `2.3.0-rdkafka-2.2.0`.

@@ -16,7 +16,7 @@ mod throttle;
 pub(crate) use activity::{ConnectionActivity, PendingRequest};
 pub(crate) use address::Address;
 pub(crate) use broker_hosts::BrokerHosts;
-pub(crate) use client_software::ClientSoftware;
+pub(crate) use client_software::{ClientSoftware, JAVA_CLIENT, is_librdkafka};
 pub(crate) use client_stream::ClientStream;
 pub(crate) use connection_info::{CloseReason, ConnectionInfo};
 pub(crate) use file_reply::FileReply;

@@ -1,12 +1,16 @@
 //! Clients are sent to the gateways in the brokers' processes.
 
+use prost::Message;
 use rdkafka::producer::{FutureRecord, Producer};
 use strom_cluster::codes::*;
 use strom_cluster::raw::RawClient;
 use strom_cluster::replicas::*;
 use strom_cluster::requests::*;
 use strom_cluster::{PATIENCE, librdkafka, until};
-use strom_kafka_codec::messages::{ApiVersionsRequest, FindCoordinatorRequest, MetadataRequest};
+use strom_kafka_codec::messages::{
+    ApiVersionsRequest, DescribeHealthRequest, FindCoordinatorRequest, MetadataRequest,
+};
+use strom_proto::v1::HealthReport;
 use strom_testkit::{Cluster, ClusterBuilder, Member};
 
 const TOPIC: &str = "direct";
@@ -48,6 +52,18 @@ async fn connect_as(software: &'static str, address: &str) -> RawClient {
     raw
 }
 
+/// Waits until the gateway `asked` knows that the first replica leads, and that all are in sync.
+async fn move_to(cluster: &Cluster, asked: u16, replicas: &[i32]) {
+    assert_eq!(reassign(cluster, TOPIC, 0, Some(replicas)).await, NONE);
+    until("the partition has moved", || async {
+        let mut raw = RawClient::connect(&cluster.gateway(asked)).await;
+        let partition = describe_topic(&mut raw, TOPIC, false).await.partitions.pop()?;
+        let is_done = partition.replica_nodes == replicas && partition.isr_nodes.len() == replicas.len();
+        (is_done && partition.leader_id == replicas[0]).then_some(())
+    })
+    .await;
+}
+
 /// Returns a cluster with one record. Broker 1 leads its partition, and broker 0 follows.
 async fn with_a_follower_in_the_rack() -> Cluster {
     let cluster = with_racks().start().await;
@@ -55,14 +71,7 @@ async fn with_a_follower_in_the_rack() -> Cluster {
     let mut raw = RawClient::connect(&cluster.gateway(FREE_STANDING)).await;
     create_topic(&mut raw, TOPIC, 1, &[]).await;
     for replicas in [&[1][..], &[1, 0]] {
-        assert_eq!(reassign(&cluster, TOPIC, 0, Some(replicas)).await, NONE);
-        until("the partition has moved", || async {
-            let mut raw = RawClient::connect(&cluster.gateway(FREE_STANDING)).await;
-            let partition = describe_topic(&mut raw, TOPIC, false).await.partitions.pop()?;
-            let is_done = partition.replica_nodes == replicas && partition.isr_nodes.len() == replicas.len();
-            (is_done && partition.leader_id == 1).then_some(())
-        })
-        .await;
+        move_to(&cluster, FREE_STANDING, replicas).await;
     }
     wait_served(&mut raw, TOPIC, 0).await;
     produce_values(&mut raw, TOPIC, 0, &["record"]).await;
@@ -112,6 +121,25 @@ async fn every_gateway_returns_the_direct_addresses_of_live_brokers() {
     wait_for_addresses(&cluster, FREE_STANDING, &[0, 1, 2]).await;
 }
 
+#[tokio::test]
+async fn a_gateway_reports_its_sockets() {
+    let cluster = builder().start().await;
+    let address = cluster.gateway(FREE_STANDING);
+    let status = until("the controller knows the gateway", || async {
+        let reply = RawClient::connect(&address)
+            .await
+            .call(0, &DescribeHealthRequest::default())
+            .await;
+        let nodes = HealthReport::decode(reply.report).unwrap().nodes?.nodes;
+        nodes
+            .into_iter()
+            .filter_map(|node| node.status)
+            .find(|status| status.addresses.contains(&address))
+    })
+    .await;
+    assert_eq!(status.bound_addresses, [status.admin_address, address]);
+}
+
 async fn transactional_id_at(raw: &mut RawClient, broker: i32) -> String {
     for number in 0..100 {
         let id = format!("shop-{number}");
@@ -133,13 +161,7 @@ async fn librdkafka_follows_its_transaction_coordinator_to_another_gateway() {
     let mut cluster = builder().controllers(3).gateways(2).start().await;
     let mut raw = RawClient::connect(&cluster.gateway(1)).await;
     create_topic(&mut raw, TOPIC, 1, &[]).await;
-    assert_eq!(reassign(&cluster, TOPIC, 0, Some(&[0])).await, NONE);
-    until("the partition has moved", || async {
-        let mut raw = RawClient::connect(&cluster.gateway(1)).await;
-        let partition = describe_topic(&mut raw, TOPIC, false).await.partitions.pop()?;
-        (partition.replica_nodes == [0]).then_some(())
-    })
-    .await;
+    move_to(&cluster, 1, &[0]).await;
     // This creates the coordinators.
     let first = librdkafka::producer_with(&cluster.gateway(1), &[("transactional.id", "first")]);
     first.init_transactions(PATIENCE).unwrap();
@@ -158,7 +180,8 @@ async fn librdkafka_follows_its_transaction_coordinator_to_another_gateway() {
         producer.commit_transaction(PATIENCE).unwrap();
     };
     transact().await;
-    cluster.stop(Member::Broker(1)).await;
+    // The client's first refresh still returns the address of the killed gateway.
+    cluster.kill(Member::Broker(1)).await;
     transact().await;
 }
 

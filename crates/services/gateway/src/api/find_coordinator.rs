@@ -15,8 +15,9 @@ use super::coordinators::coordinator_id;
 use super::nodes::Node;
 use super::transactions::{check_level, upgrade_hint};
 use super::{Call, Start};
+use crate::coordinator_lookups::UNKNOWN_BROKER;
 use crate::error_codes::{error_text, kafka};
-use crate::nearest_replica::is_librdkafka;
+use crate::net::is_librdkafka;
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
@@ -80,10 +81,18 @@ fn answer(
     allowed: Result<(), ErrorCode>,
 ) -> Coordinator {
     let found = match allowed {
-        Ok(()) => find(call, image, topic, &key),
+        Ok(()) => find(image, topic, &key),
         Err(code) => Err((code, code.name().to_owned())),
     };
     let (node, error, message) = match found {
+        Ok(broker) if topic == Some(TRANSACTION_STATE_TOPIC) && needs_new_metadata(call, broker) => (
+            Node {
+                id: UNKNOWN_BROKER,
+                ..Node::of(call, broker)
+            },
+            ErrorCode::None,
+            None,
+        ),
         Ok(broker) => (Node::of(call, broker), ErrorCode::None, None),
         Err((code, message)) => (Node::none(), code, Some(error_text(message))),
     };
@@ -98,7 +107,6 @@ fn answer(
 }
 
 fn find<'a>(
-    call: &Call,
     image: &'a Image,
     topic: Option<&str>,
     key: &str,
@@ -110,16 +118,13 @@ fn find<'a>(
     if topic == TRANSACTION_STATE_TOPIC {
         check_level(image).map_err(|code| (code, upgrade_hint(image)))?;
     }
-    let broker = coordinator_id(image, topic, key)
+    coordinator_id(image, topic, key)
         .and_then(|id| image.broker(id).ok_or(ErrorCode::CoordinatorNotAvailable))
-        .map_err(|code| (code, "The coordinator is not available.".to_owned()))?;
+        .map_err(|code| (code, "The coordinator is not available.".to_owned()))
+}
+
+fn needs_new_metadata(call: &Call, coordinator: &BrokerImage) -> bool {
     let connection = &call.connection;
-    if topic == TRANSACTION_STATE_TOPIC
-        && connection.software.name().is_some_and(is_librdkafka)
-        && !connection.coordinator_lookups.allows(broker.id)
-    {
-        let message = "The coordinator's address may have changed. Ask again.";
-        return Err((ErrorCode::CoordinatorNotAvailable, message.to_owned()));
-    }
-    Ok(broker)
+    connection.software.name().is_some_and(is_librdkafka)
+        && !connection.coordinator_lookups.allows(coordinator.id)
 }

@@ -13,8 +13,7 @@ use super::call::decode;
 use super::{Api, Call, Handler, Start};
 use crate::error_codes::kafka;
 use crate::login::FOR_LOGIN;
-use crate::nearest_replica::JAVA_CLIENT;
-use crate::net::{ClientSoftware, RequestFailure};
+use crate::net::{ClientSoftware, JAVA_CLIENT, RequestFailure};
 
 const ERROR_CODE_SINCE_VERSION: i16 = 13;
 

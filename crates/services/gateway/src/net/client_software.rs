@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 
 use strom_kafka_codec::ApiKey;
 
+/// The name with which Kafka's own client identifies itself.
+pub(crate) const JAVA_CLIENT: &str = "apache-kafka-java";
 /// Clients choose these names, so long ones are cut.
 const NAME_CHARS_MAX: usize = 250;
 const NOT_USED: u8 = u8::MAX;
@@ -71,6 +73,11 @@ impl ClientSoftware {
             .filter(|(_, version)| *version != NOT_USED);
         used.map(|(api, version)| (api, i16::from(version)))
     }
+}
+
+/// Its bindings send their own names.
+pub(crate) fn is_librdkafka(software: &str) -> bool {
+    software.starts_with("confluent-kafka-") || software.contains("rdkafka")
 }
 
 fn cut(name: &str) -> Box<str> {

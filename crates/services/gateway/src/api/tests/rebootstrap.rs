@@ -12,8 +12,7 @@ use strom_types::ErrorCode;
 use super::cluster::{Cluster, broker_record, connection};
 use super::sockets::Client;
 use crate::error_codes::kafka;
-use crate::nearest_replica::JAVA_CLIENT;
-use crate::net::{ConnectionInfo, RequestFailure};
+use crate::net::{ConnectionInfo, JAVA_CLIENT, RequestFailure};
 use crate::server::ListenerSecurity;
 
 async fn dismissed(cluster: &Cluster, software: &'static str) -> Arc<ConnectionInfo> {
