@@ -217,6 +217,9 @@ pub struct Finding {
     /// The brokers whose bad links this explains, with or without the subject.
     #[serde(skip)]
     pub(crate) brokers: BTreeSet<i32>,
+    /// The bad links between brokers that this explains and that no tunnel bypasses, each from the broker that reports it.
+    #[serde(skip)]
+    pub(crate) links: BTreeSet<(i32, i32)>,
     /// The only partitions of its broker that it concerns. `None` = all.
     #[serde(skip)]
     pub(crate) partitions: Option<BTreeSet<TopicPartition>>,
@@ -260,6 +263,7 @@ impl Finding {
             lost_topics: BTreeMap::new(),
             refuses_members: false,
             brokers: BTreeSet::new(),
+            links: BTreeSet::new(),
             partitions: None,
             controller: None,
             makes_unhealthy: false,

@@ -7,13 +7,15 @@ use strom_types::{BrokerId, Mono};
 
 /// Has one entry for each follower. Its replicas count together, because they take turns under a throttle.
 #[derive(Debug, Default)]
-pub struct FollowerHistory(BTreeMap<BrokerId, SmallestLag>);
+pub struct FollowerHistory(BTreeMap<BrokerId, Lag>);
 
 #[derive(Clone, Copy, Debug)]
-struct SmallestLag {
+struct Lag {
+    began: Mono,
+    /// The last progress, and what was missing then.
+    progressed: Mono,
     partitions: u32,
     offsets: u64,
-    at: Mono,
 }
 
 impl FollowerHistory {
@@ -24,23 +26,27 @@ impl FollowerHistory {
             let (partitions, offsets) = sums.entry(follower).or_default();
             (*partitions, *offsets) = (partitions.saturating_add(1), offsets.saturating_add(lag));
         }
-        self.0.retain(|follower, smallest| {
-            let sum = sums.get(follower);
-            sum.is_some_and(|&(partitions, offsets)| {
-                partitions == smallest.partitions && offsets >= smallest.offsets
-            })
-        });
+        self.0.retain(|follower, _| sums.contains_key(follower));
         let lags = sums.into_iter().map(|(follower, (partitions, offsets))| {
-            let smallest = self.0.entry(follower).or_insert(SmallestLag {
+            let new = Lag {
+                began: now,
+                progressed: now,
                 partitions,
                 offsets,
-                at: now,
-            });
+            };
+            let lag = self.0.entry(follower).or_insert(new);
+            if partitions != lag.partitions || offsets < lag.offsets {
+                *lag = Lag {
+                    began: lag.began,
+                    ..new
+                };
+            }
             FollowerLag {
                 follower: follower.get(),
                 partitions,
                 offsets,
-                stalled_ms: now.ms_since(smallest.at),
+                stalled_ms: now.ms_since(lag.progressed),
+                lasted_ms: Some(now.ms_since(lag.began)),
             }
         });
         lags.collect()
@@ -67,17 +73,18 @@ mod tests {
         let stalls = (0..).zip(samples).map(|(second, lags)| {
             let replicas = lags.iter().map(|lag| (BrokerId(1), *lag));
             let lags = history.sample(Mono(second * 1_000_000_000), replicas);
-            lags.first().map(|lag| lag.stalled_ms / 1000)
+            lags.first()
+                .map(|lag| (lag.stalled_ms / 1000, lag.lasted_ms() / 1000))
         });
         let expected = [
-            Some(0),
-            Some(1),
-            Some(2),
-            Some(0),
-            Some(1),
-            Some(0),
+            Some((0, 0)),
+            Some((1, 1)),
+            Some((2, 2)),
+            Some((0, 3)),
+            Some((1, 4)),
+            Some((0, 5)),
             None,
-            Some(0),
+            Some((0, 0)),
         ];
         assert_eq!(Vec::from_iter(stalls), expected);
     }

@@ -104,10 +104,17 @@ impl NodeHistory {
 
     /// A gateway that returns under another name keeps its record.
     fn adopt_earlier_run(&mut self, now: Mono, name: &NodeName, status: &NodeStatus) {
-        let is_earlier_run =
-            |node: &NodeRecord| node.state(now) != State::Running && share_a_socket(&node.status, status);
-        let earlier = self.0.extract_if(.., |_, node| is_earlier_run(node)).next();
-        self.0.extend(earlier.map(|(_, node)| (name.clone(), node)));
+        let candidates = self
+            .0
+            .iter()
+            .filter(|(_, node)| is_earlier_run(node.state(now), &node.status, status));
+        let best = candidates.max_by_key(|(_, node)| admin_port(&node.status) == admin_port(status));
+        if let Some(node) = best
+            .map(|(name, _)| name.clone())
+            .and_then(|name| self.0.remove(&name))
+        {
+            self.0.insert(name.clone(), node);
+        }
     }
 
     fn forget_old(&mut self, now: Mono) {
@@ -118,19 +125,21 @@ impl NodeHistory {
     }
 }
 
-/// Two such gateways cannot run at once. Releases before 0.5 do not report their sockets, so their addresses stand in.
-fn share_a_socket(one: &NodeStatus, other: &NodeStatus) -> bool {
-    if one.machine != other.machine || one.broker_id.or(other.broker_id).is_some() {
+/// Two gateways cannot run at once if they share a socket. Releases before 0.5 report only their admin port. Their
+/// addresses stand in for the others, but do not prove that a silent process has ended.
+fn is_earlier_run(state: State, old: &NodeStatus, new: &NodeStatus) -> bool {
+    if state == State::Running || old.machine != new.machine || old.broker_id.or(new.broker_id).is_some() {
         return false;
     }
-    if one.bound_addresses.is_empty() || other.bound_addresses.is_empty() {
-        return admin_port(one) == admin_port(other) || one.addresses == other.addresses;
+    if old.bound_addresses.is_empty() || new.bound_addresses.is_empty() {
+        return admin_port(old) == admin_port(new)
+            || state != State::Silent && old.addresses == new.addresses;
     }
     let collide = |one: SocketAddr, other: SocketAddr| {
         one.port() == other.port()
             && (one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified())
     };
-    sockets(one).any(|socket| sockets(other).any(|other| collide(socket, other)))
+    sockets(old).any(|socket| sockets(new).any(|other| collide(socket, other)))
 }
 
 fn sockets(status: &NodeStatus) -> impl Iterator<Item = SocketAddr> {
@@ -316,12 +325,39 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_that_does_not_report_its_sockets_returns_with_another_admin_port() {
-        let (mut nodes, mut old) = (NodeHistory::default(), twin(1, "10.0.0.1:9092", "10.0.0.1:40001"));
-        old.bound_addresses.clear();
-        nodes.record(at(0), 1, old);
-        nodes.record(at(20), 2, twin(2, "10.0.0.1:9092", "10.0.0.1:40002"));
-        assert_eq!(nodes.describe(at(20)).len(), 1);
+    fn the_addresses_of_a_gateway_without_sockets_count_only_after_its_end() {
+        for (has_stopped, admin, nodes_after) in [
+            (true, "[::]:40002", 1),
+            (false, "[::]:40002", 2),
+            (false, "[::]:40001", 1),
+        ] {
+            let (mut nodes, mut old) = (NodeHistory::default(), twin(1, "[::]:9092", "[::]:40001"));
+            old.bound_addresses.clear();
+            old.is_stopping = has_stopped;
+            nodes.record(at(0), 1, old);
+            nodes.record(at(20), 2, twin(2, "[::]:9092", admin));
+            assert_eq!(nodes.describe(at(20)).len(), nodes_after);
+        }
+    }
+
+    #[test]
+    fn an_upgraded_gateway_prefers_the_record_with_its_admin_port() {
+        for (upgraded, other) in [("[::]:1", "[::]:2"), ("[::]:2", "[::]:1")] {
+            let mut nodes = NodeHistory::default();
+            let mut old = [twin(1, "", upgraded), twin(2, "", other)];
+            for is_stopping in [false, true] {
+                for (stream, status) in (1..).zip(&mut old) {
+                    (status.bound_addresses, status.is_stopping) = (Vec::new(), is_stopping);
+                    nodes.record(at(0), stream, status.clone());
+                }
+            }
+            nodes.record(at(1), 3, twin(3, "[::]:9092", upgraded));
+            let stopped = nodes.0.values().filter(|node| node.status.is_stopping);
+            assert_eq!(
+                Vec::from_iter(stopped.map(|node| &*node.status.admin_address)),
+                [other]
+            );
+        }
     }
 
     #[test]

@@ -23,8 +23,8 @@ use crate::{ControllerClient, MetadataCache};
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 const USAGE_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// The last report must not delay the shutdown.
-const LAST_REPORT_MAX: Duration = Duration::from_millis(200);
+/// Without the last report, a shutdown looks like a crash. A controller that hangs delays the shutdown by this time.
+const LAST_REPORT_MAX: Duration = Duration::from_secs(1);
 
 pub struct StatusReporter {
     controller: ControllerClient,

@@ -1,5 +1,6 @@
 //! Brokers that are down, and why.
 
+use strom_proto::v1::cluster_event::Kind;
 use strom_proto::v1::node_description::State;
 use strom_proto::v1::{NodeDescription, NodeStatus};
 
@@ -36,6 +37,14 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     }
 }
 
+/// For a broker that has not reported to the active controller. Its last event is its shutdown or its fencing.
+fn absent_ms(facts: &Facts, id: i32) -> u64 {
+    let events = facts.nodes.events.iter();
+    let own = events.filter(|event| event.kind() == Kind::Node && event.broker_id == Some(id));
+    let last_ms = own.map(|event| event.ms_ago).min().unwrap_or(0);
+    last_ms.max(facts.nodes.observed_ms)
+}
+
 fn down(facts: &Facts, id: i32, report: Option<(&NodeDescription, &NodeStatus)>) -> Finding {
     let finding = |severity, kind, problem: &str| {
         Finding::new(
@@ -50,7 +59,8 @@ fn down(facts: &Facts, id: i32, report: Option<(&NodeDescription, &NodeStatus)>)
     );
     let Some((node, status)) = report else {
         // A new active controller does not know how the broker has ended.
-        let down = match facts.nodes.observed_ms {
+        let absent_ms = absent_ms(facts, id);
+        let down = match absent_ms {
             _ if facts.nodes.nodes.is_empty() => finding(Failure, BrokerDown, "is down"),
             ..RESTART_MS_MAX => finding(Notice, Restarting, "is down or cut off, and may be restarting"),
             _ => finding(Failure, BrokerDown, "is down, or is cut off from the network"),
@@ -58,7 +68,7 @@ fn down(facts: &Facts, id: i32, report: Option<(&NodeDescription, &NodeStatus)>)
         return down
             .evidence("The controllers get no heartbeats from it. The reason is unknown.")
             .advice(start)
-            .since((!facts.nodes.nodes.is_empty()).then_some(facts.nodes.observed_ms));
+            .since((!facts.nodes.nodes.is_empty()).then_some(absent_ms));
     };
     let (age_ms, ago) = (node.reported_ms_ago, duration(node.reported_ms_ago));
     let down = match node.state() {

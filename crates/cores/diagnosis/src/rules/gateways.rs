@@ -68,14 +68,22 @@ pub(super) fn gateway_name(facts: &Facts, status: &NodeStatus) -> String {
     if let Some(address) = status.addresses.iter().find(is_own) {
         return address.clone();
     }
-    let has_twin = reports(facts).any(|(_, other)| {
+    let twins = Vec::from_iter(reports(facts).map(|(_, other)| other).filter(|other| {
         (&other.machine, &other.addresses) == (&status.machine, &status.addresses)
             && other.admin_address != status.admin_address
-    });
-    match status.admin_address.rsplit_once(':').filter(|_| has_twin) {
-        Some((_, port)) => format!("{} (admin port {port})", status.machine),
-        None => status.machine.clone(),
+    }));
+    let (machine, admin) = (&status.machine, &status.admin_address);
+    match port(admin).filter(|_| !twins.is_empty()) {
+        own @ Some(_) if twins.iter().any(|twin| port(&twin.admin_address) == own) => {
+            format!("{machine} (admin address {admin})")
+        }
+        Some(port) => format!("{machine} (admin port {port})"),
+        None => machine.clone(),
     }
+}
+
+fn port(address: &str) -> Option<&str> {
+    address.rsplit_once(':').map(|(_, port)| port)
 }
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {

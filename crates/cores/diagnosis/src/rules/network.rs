@@ -35,10 +35,12 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
         let ends = cause.links.iter().flat_map(|link| link.ends());
         let demoted = ends.filter_map(|node| node.broker().filter(|id| unexplained.remove(id)));
         let mut finding = describe(facts, cause, cause.brokers().chain(demoted).collect());
+        finding.links = cause.links_without_tunnel().collect();
         if let Some(same) = findings.iter_mut().find(|other| has_same_cause(&finding, other)) {
             same.evidence.extend(finding.evidence);
             same.age_ms = same.age_ms.or(finding.age_ms);
             same.brokers = finding.brokers;
+            same.links.extend(finding.links);
             continue;
         }
         for symptom in findings.extract_if(.., |other| is_symptom(cause, other)) {

@@ -1,11 +1,15 @@
 //! Partitions without a leader or with missing replicas. They are symptoms if one of their brokers has a problem.
 
+mod settings;
+mod suspects;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use strom_proto::v1::link_problem::State;
 use strom_proto::v1::node_problem::Kind;
 use strom_types::{TopicPartition, quantity};
 
+use self::settings::{explain_min_isr, explain_missing_leaders};
+use self::suspects::{Suspect, deserted_leaders, suspects};
 use super::catch_up::CatchUp;
 use super::restarts::{RESTART_MS_MAX, was_just_stopped};
 use crate::facts::{Facts, PartitionFacts};
@@ -14,12 +18,10 @@ use crate::finding::FindingKind::{
 };
 use crate::finding::Severity::{Failure, Notice, Warning};
 use crate::finding::{Finding, Subject};
-use crate::text::{duration, listed, listed_partitions, quoted, sentence, topic_order, verb};
+use crate::text::{duration, listed, listed_partitions, sentence, verb};
 
 /// A broker that has started this recently is expected to have replicas that are out of sync.
 pub(super) const CATCH_UP_MS_MAX: u64 = 600_000;
-/// The number of topics in one command.
-const ALTERED_MAX: usize = 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Shortage {
@@ -68,46 +70,6 @@ pub(super) fn explains_replica(finding: &Finding, id: i32, key: Option<&TopicPar
     finding.kind == NoQuorum || can_explain && finding.is_about_broker(id) && finding.covers(key)
 }
 
-/// The brokers that are responsible for a partition's shortage. `None` = no broker is.
-///
-/// Without a leader, no replica can catch up. So a missing one says nothing about a broker that has no other problem.
-/// Neither does it if that broker has a bad link to a leader that has a problem.
-fn responsible_brokers(
-    facts: &Facts,
-    key: &TopicPartition,
-    partition: &PartitionFacts,
-    findings: &[Finding],
-) -> Vec<Option<i32>> {
-    let has_problem = |id: i32| {
-        findings
-            .iter()
-            .any(|finding| explains_replica(finding, id, Some(key)))
-    };
-    let leader = facts.placement_of(key).and_then(|placement| placement.leader);
-    let bad_leader = |id| leader.filter(|leader| has_bad_link(facts, id, *leader) && has_problem(*leader));
-    let responsible = partition.missing.iter().filter_map(|&id| match has_problem(id) {
-        true => Some(id),
-        false => partition.has_leader.then(|| bad_leader(id).unwrap_or(id)),
-    });
-    let mut brokers: Vec<_> = responsible.map(Some).collect();
-    if brokers.is_empty() && !partition.has_leader {
-        brokers.push(None);
-    }
-    brokers
-}
-
-/// Replication works through a tunnel.
-fn has_bad_link(facts: &Facts, follower: i32, leader: i32) -> bool {
-    let status = facts.broker_status(follower).into_iter();
-    status.flat_map(|(_, status)| &status.link_problems).any(|link| {
-        link.state() != State::Bypassed
-            && link
-                .peer
-                .as_ref()
-                .is_some_and(|peer| peer.broker_id == Some(leader))
-    })
-}
-
 /// A broker leaves the ISR before it is fenced. After its restart, the last report may still be of the former process.
 /// A new active controller does not know that a broker was stopped.
 fn may_be_restarting(facts: &Facts, id: i32) -> bool {
@@ -120,36 +82,6 @@ fn may_be_restarting(facts: &Facts, id: i32) -> bool {
 fn recent_uptime_ms(facts: &Facts, id: i32) -> Option<u64> {
     let (_, status) = facts.broker_status(id)?;
     Some(status.uptime_ms).filter(|ms| *ms < CATCH_UP_MS_MAX)
-}
-
-/// The leaders that have lost several followers at once, with these followers. They have no other problem, and follow
-/// all other leaders.
-fn deserted_leaders(facts: &Facts, findings: &[Finding]) -> BTreeMap<i32, BTreeSet<i32>> {
-    let mut leaders_of: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
-    let mut followed = BTreeSet::new();
-    for (key, partition) in &facts.partitions {
-        let Some((placement, leader)) = facts.placement_of(key).and_then(|one| Some((one, one.leader?)))
-        else {
-            continue;
-        };
-        for id in &partition.missing {
-            if !findings.iter().any(|one| explains_replica(one, *id, Some(key))) {
-                leaders_of.entry(*id).or_default().insert(leader);
-            }
-        }
-        if partition.missing.len() + 1 < settled(facts, key, placement.replicas.len()) {
-            followed.insert(leader);
-        }
-    }
-    let mut deserted: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
-    for (id, leaders) in leaders_of {
-        let is_expected = recent_uptime_ms(facts, id).is_some() || may_be_restarting(facts, id);
-        if let Some(&leader) = leaders.first().filter(|_| leaders.len() == 1 && !is_expected) {
-            deserted.entry(leader).or_default().insert(id);
-        }
-    }
-    deserted.retain(|leader, followers| followers.len() > 1 && !followed.contains(leader));
-    deserted
 }
 
 /// The number of replicas without those that are still being copied.
@@ -176,31 +108,19 @@ fn outdated_leader(facts: &Facts, id: i32) -> Option<Finding> {
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     findings.extend(facts.brokers.keys().filter_map(|id| outdated_leader(facts, *id)));
-    // By broker, and by the position of the finding that explains them.
-    let mut by_cause: BTreeMap<(Option<i32>, Option<usize>), Shortages<'_>> = BTreeMap::new();
+    let mut by_suspect: BTreeMap<Suspect, Shortages<'_>> = BTreeMap::new();
     let deserted = deserted_leaders(facts, findings);
-    let suspect = |id: i32| {
-        let leader = deserted.iter().find(|(_, followers)| followers.contains(&id));
-        leader.map_or(id, |(leader, _)| *leader)
-    };
     for (key, partition) in &facts.partitions {
-        let responsible = responsible_brokers(facts, key, partition, findings).into_iter();
-        for broker in BTreeSet::from_iter(responsible.map(|broker| broker.map(suspect))) {
-            let explains =
-                |finding: &Finding| broker.is_some_and(|id| explains_replica(finding, id, Some(key)));
-            by_cause
-                .entry((broker, findings.iter().position(explains)))
-                .or_default()
-                .entry(Shortage::of(partition))
-                .or_default()
-                .push(key);
+        for suspect in suspects(facts, (key, partition), findings, &deserted) {
+            let shortages = by_suspect.entry(suspect).or_default();
+            shortages.entry(Shortage::of(partition)).or_default().push(key);
         }
     }
     let mut blocked: BTreeMap<usize, BTreeSet<&TopicPartition>> = BTreeMap::new();
-    for ((broker, position), shortages) in by_cause {
-        let position = position.unwrap_or_else(|| {
+    for (Suspect { broker, finding }, shortages) in by_suspect {
+        let position = finding.unwrap_or_else(|| {
             findings.push(match broker.and_then(|id| deserted.get_key_value(&id)) {
-                Some((leader, followers)) => deserted_leader(*leader, followers),
+                Some((leader, followers)) => deserted_leader(facts, *leader, followers),
                 None => without_known_cause(facts, broker),
             });
             findings.len() - 1
@@ -225,108 +145,10 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     }
 }
 
-fn topics_in_order<'a>(topics: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
-    let sorted = BTreeSet::from_iter(topics.into_iter().map(topic_order));
-    sorted.into_iter().map(|(_, topic)| topic).collect()
-}
-
-/// Names the settings because of which no other replica leads.
-fn explain_missing_leaders(facts: &Facts, keys: &BTreeSet<&TopicPartition>, cause: &mut Finding) {
-    let (mut single, mut clean) = (Vec::new(), Vec::new());
-    for key in keys {
-        let settings = facts.inventory.topics.get(&*key.topic);
-        match facts
-            .placement_of(key)
-            .filter(|one| one.leader.is_none())
-            .map(|one| one.replicas.as_slice())
-        {
-            Some([_]) => single.push(&*key.topic),
-            Some(replicas)
-                if replicas.iter().any(|id| facts.is_up(*id))
-                    && settings.is_some_and(|topic| !topic.allows_unclean_elections) =>
-            {
-                clean.push(&*key.topic);
-            }
-            _ => {}
-        }
-    }
-    if !single.is_empty() {
-        let topics = listed(topics_in_order(single));
-        cause.evidence.push(format!(
-            "The replication factor of {topics} is 1, so no other broker can lead."
-        ));
-    }
-    if !clean.is_empty() {
-        cause.evidence.push(format!(
-            "With unclean.leader.election.enable=false, the running replicas of {} do not lead, because they may lack \
-             acknowledged records.",
-            listed(topics_in_order(clean))
-        ));
-    }
-}
-
-/// Quotes `min.insync.replicas`, and offers for each topic the highest value with which these partitions can be written.
-fn explain_min_isr(facts: &Facts, keys: &BTreeSet<&TopicPartition>, cause: &mut Finding) {
-    let mut by_value: BTreeMap<usize, Vec<&str>> = BTreeMap::new();
-    let mut fewest: BTreeMap<&str, usize> = BTreeMap::new();
-    for key in keys {
-        if let Some(partition) = facts.partitions.get(*key).filter(|one| one.has_leader)
-            && let Some(placement) = facts.placement_of(key)
-            && let Some(required) = facts.min_isr.get(&*key.topic)
-        {
-            by_value.entry(*required).or_default().push(&key.topic);
-            let replicas = settled(facts, key, placement.replicas.len());
-            let in_sync = replicas.saturating_sub(partition.missing.len()).max(1);
-            let of_topic = fewest.entry(&key.topic).or_insert(in_sync);
-            *of_topic = in_sync.min(*of_topic);
-        }
-    }
-    for (required, topics) in by_value {
-        let topics = listed(topics_in_order(topics));
-        cause
-            .evidence
-            .push(format!("min.insync.replicas is {required} for {topics}."));
-    }
-    // A command that leaves a single copy is not offered as the next step.
-    let (single, several): (BTreeMap<_, _>, BTreeMap<_, _>) =
-        fewest.into_iter().partition(|(_, in_sync)| *in_sync == 1);
-    if let Some(copies) = several.values().min() {
-        let (command, which) = lowering_command(&several);
-        cause.advice += &format!(
-            " To allow writes meanwhile, lower min.insync.replicas with this command.{which} Acknowledged records may then \
-             have only {copies} copies, and are lost if these disks fail. Restore the setting afterwards."
-        );
-        cause.command = Some(command);
-    }
-    if !single.is_empty() {
-        let (command, which) = lowering_command(&single);
-        cause.advice += &format!(
-            " As a last resort, `{command}` allows writes again.{which} Acknowledged records then have one copy, and are \
-             lost with its disk. Restore the setting afterwards."
-        );
-    }
-}
-
-/// The command that gives each topic its value, and a sentence if it omits some topics.
-fn lowering_command(values: &BTreeMap<&str, usize>) -> (String, String) {
-    let mut options: BTreeMap<usize, String> = BTreeMap::new();
-    let topics = topics_in_order(values.keys().copied())
-        .into_iter()
-        .take(ALTERED_MAX);
-    for (topic, value) in topics.filter_map(|topic| values.get_key_value(topic)) {
-        *options.entry(*value).or_default() += &format!(" --topic={}", quoted(topic));
-    }
-    let commands = options
+fn deserted_leader(facts: &Facts, id: i32, followers: &BTreeSet<i32>) -> Finding {
+    let ages = followers
         .iter()
-        .map(|(value, topics)| format!("strom topic alter{topics} --config min.insync.replicas={value}"));
-    let which = match values.len() {
-        ..=ALTERED_MAX => String::new(),
-        all => format!(" It names {ALTERED_MAX} of the {all} topics."),
-    };
-    (Vec::from_iter(commands).join(" && "), which)
-}
-
-fn deserted_leader(id: i32, followers: &BTreeSet<i32>) -> Finding {
+        .filter_map(|follower| CatchUp::new(facts, *follower).lasted_ms());
     let cause = format!("The partitions that broker {id} leads have lost their followers");
     Finding::new(Warning, ReplicasOutOfSync, Subject::Broker { id }, cause)
         .evidence(format!(
@@ -337,6 +159,7 @@ fn deserted_leader(id: i32, followers: &BTreeSet<i32>) -> Finding {
             "Check the log, disk and network of broker {id}. Keep its disk, which has the only copy of the newest records."
         ))
         .command(format!("strom broker describe {id}"))
+        .since(ages.max())
 }
 
 fn without_known_cause(facts: &Facts, broker: Option<i32>) -> Finding {
@@ -359,6 +182,7 @@ fn without_known_cause(facts: &Facts, broker: Option<i32>) -> Finding {
         )
         .command(format!("strom broker describe {id}"))
     };
+    let catch_up = CatchUp::new(facts, id);
     let mut finding = match recent_uptime_ms(facts, id) {
         _ if may_be_restarting(facts, id) => {
             finding(Notice, Restarting, "are not in sync, and it may be restarting")
@@ -370,8 +194,9 @@ fn without_known_cause(facts: &Facts, broker: Option<i32>) -> Finding {
             .since(uptime_ms),
         None => finding(Warning, ReplicasOutOfSync, "are not in sync")
             .evidence("The broker is up, and it is unknown why they fell behind.")
-            .advice("If their number does not fall, check the broker's log, disk and network."),
+            .advice("If their number does not fall, check the broker's log, disk and network.")
+            .since(catch_up.lasted_ms()),
     };
-    finding.evidence.extend(CatchUp::new(facts, id).evidence());
+    finding.evidence.extend(catch_up.evidence());
     finding
 }

@@ -1,5 +1,7 @@
 //! Nodes that may have ended or may be cut off, and the order of their findings.
 
+use strom_proto::v1::ClusterEvent;
+use strom_proto::v1::cluster_event::Kind;
 use strom_proto::v1::link_problem::State::{Flapping, Silent, Slow};
 use strom_proto::v1::node_description::State::{Crashed, Stopped};
 use strom_proto::v1::{CertificateExpiry, ClientProblem, client_problem};
@@ -124,6 +126,27 @@ fn a_zone_that_is_cut_off_with_the_active_controller_is_named() {
     assert_finding(&facts, &format!("Warning: {cause}"), &details);
     facts.nodes.observed_ms = 120_000;
     assert_finding(&facts, &format!("Failure: {cause}"), &details);
+}
+
+#[test]
+fn an_election_does_not_turn_a_long_absence_into_a_restart() {
+    for (ms_ago, severity) in [(5_000, "Notice"), (100_000, "Notice"), (120_000, "Failure")] {
+        let mut facts = cluster(3);
+        after_election(&mut facts, &[1]);
+        facts.quorum = quorum(&[]);
+        facts
+            .nodes
+            .events
+            .extend([ms_ago, 900_000].map(|ms_ago| ClusterEvent {
+                kind: Kind::Node.into(),
+                broker_id: Some(1),
+                ms_ago,
+                ..Default::default()
+            }));
+        let first = diagnose(&facts).remove(0);
+        assert_eq!(format!("{:?}", first.severity), severity);
+        assert_eq!(first.age_ms, Some(ms_ago.max(12_000)));
+    }
 }
 
 #[test]

@@ -379,6 +379,11 @@ fn gateways_that_share_their_address_and_machine_are_named_by_their_admin_ports(
         causes(&facts),
         ["Notice: Gateway host (admin port 9700) was stopped, and may be restarting"]
     );
+    status(&mut facts, 4).admin_address = "10.0.0.2:9700".to_owned();
+    assert_eq!(
+        causes(&facts),
+        ["Notice: Gateway host (admin address 10.0.0.1:9700) was stopped, and may be restarting"]
+    );
 }
 
 #[test]

@@ -46,6 +46,7 @@ fn lag(facts: &mut Facts, stalled_ms: u64, is_exceeded: bool) {
         partitions: 1,
         offsets: 500,
         stalled_ms,
+        lasted_ms: Some(45_000),
     }];
     status(facts, 0).throttles = vec![throttle("leader", false, is_exceeded)];
     status(facts, 1).throttles = vec![throttle("leader", false, true)];
@@ -156,6 +157,17 @@ fn a_leader_that_all_followers_leave_is_the_suspect() {
 }
 
 #[test]
+fn missing_replicas_have_the_age_that_their_leader_reports() {
+    for missing in [&[2][..], &[1, 2]] {
+        let mut facts = healthy();
+        lose(&mut facts, "orders", 0, missing, 1);
+        lag(&mut facts, 0, false);
+        let ages = Vec::from_iter(diagnose(&facts).into_iter().map(|finding| finding.age_ms));
+        assert_eq!(ages, [Some(45_000)]);
+    }
+}
+
+#[test]
 fn followers_are_not_blamed_for_a_leader_that_nobody_reaches() {
     let mut facts = cluster(3);
     report(&mut facts, &[0, 2], &[1], Silent, "");
@@ -163,6 +175,23 @@ fn followers_are_not_blamed_for_a_leader_that_nobody_reaches() {
     status(&mut facts, 0).uptime_ms = 20_000;
     lose(&mut facts, "orders", 1, &[0, 2], 2);
     assert_finding(&facts, "Failure: The links to broker 1 are broken", &["orders-0"]);
+}
+
+#[test]
+fn a_bad_link_explains_the_followers_of_a_leader_with_another_problem() {
+    let mut facts = cluster(3);
+    status(&mut facts, 1).problems.push(NodeProblem {
+        kind: node_problem::Kind::SlowDisk.into(),
+        ..Default::default()
+    });
+    report(&mut facts, &[0, 2], &[1], Silent, "");
+    lose(&mut facts, "orders", 1, &[0, 2], 2);
+    let findings = diagnose(&facts);
+    let with_symptoms = findings
+        .iter()
+        .filter(|one| one.symptoms.concat().contains("orders-0"));
+    let found = Vec::from_iter(with_symptoms.map(|one| one.cause.as_str()));
+    assert_eq!(found, ["The links to broker 1 are broken"]);
 }
 
 #[test]

@@ -69,6 +69,15 @@ impl<'a> Cause<'a> {
         self.members.iter().filter_map(|node| node.broker())
     }
 
+    /// Only those between brokers.
+    pub(super) fn links_without_tunnel(&self) -> impl Iterator<Item = (i32, i32)> {
+        let links = self
+            .links
+            .iter()
+            .filter(|link| link.problem.state() != State::Bypassed);
+        links.filter_map(|link| link.from.broker().zip(link.to.broker()))
+    }
+
     /// The number of brokers that it blames although they still report.
     fn blamed_brokers(&self) -> usize {
         let reporting = self.members.iter().filter(|node| !node.is_silent);
