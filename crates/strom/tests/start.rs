@@ -88,6 +88,22 @@ fn an_advertised_listener_without_a_host_gets_the_machine_name() {
 }
 
 #[test]
+fn an_advertised_address_of_another_cluster_is_a_finding() {
+    let other = Node::start(&["server"], "listeners=PLAINTEXT://127.0.0.1:0\n", &[]);
+    let (_node, port) = start_on_a_free_port(|port| {
+        let properties = format!(
+            "listeners=PLAINTEXT://127.0.0.1:{port}\nadvertised.listeners=PLAINTEXT://{}\n",
+            other.kafka
+        );
+        Node::try_start(&["server"], &properties, &[])
+    });
+    let health = strom(&["cluster", "health", "-b", &format!("127.0.0.1:{port}")]);
+    let text = String::from_utf8_lossy(&health.stdout);
+    let expected = format!("{}: it belongs to another cluster", other.kafka);
+    assert!(text.contains(&expected), "{text}");
+}
+
+#[test]
 fn a_listener_without_a_host_serves_ipv4_and_ipv6() {
     let node = Node::start(&["server", "--admin", ":0"], "listeners=PLAINTEXT://:0\n", &[]);
     for port in [node.kafka.port(), node.admin.port()] {

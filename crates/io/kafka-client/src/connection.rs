@@ -32,7 +32,7 @@ use tokio::time::Instant;
 use self::repeatable::may_repeat;
 use self::reply::{PendingFrame, Reply, SentRequest};
 use self::security::{Reader, SecuredStream, Writer};
-use self::versions::{ServedVersions, supported_versions};
+use self::versions::{STROM_VERSION, ServedVersions, supported_versions};
 use super::{Address, ClientSecurity, Deadline, KafkaError, OtherProtocol};
 
 /// The largest reply that is accepted. Fetch requests ask for far less.
@@ -95,6 +95,7 @@ pub struct Connection {
     address: Address,
     client_id: Arc<str>,
     served: ServedVersions,
+    is_strom: bool,
     certificate: Option<CertificateDer<'static>>,
     shared: Shared,
     /// Number of replies before the connection was ready for use.
@@ -165,7 +166,12 @@ impl Connection {
         Box::pin(async move {
             let secured = security.split(stream, address, deadline).await?;
             let mut connection = Self::start(secured, address.clone(), client_id);
-            connection.served = ServedVersions::of(&connection.fetch_versions(deadline).await?);
+            let versions = connection.fetch_versions(deadline).await?;
+            connection.served = ServedVersions::of(&versions);
+            connection.is_strom = versions
+                .supported_features
+                .iter()
+                .any(|one| &*one.name == STROM_VERSION);
             if let Some(credentials) = &security.credentials {
                 connection.authenticate(credentials, deadline).await?;
             }
@@ -183,6 +189,7 @@ impl Connection {
             address,
             client_id: client_id.into(),
             served: ServedVersions::default(),
+            is_strom: false,
             certificate,
             shared,
             handshake_replies: 0,
@@ -240,6 +247,10 @@ impl Connection {
 
     pub fn served(&self) -> &ServedVersions {
         &self.served
+    }
+
+    pub fn is_strom(&self) -> bool {
+        self.is_strom
     }
 
     /// The server's certificate in DER. `None` without TLS.

@@ -17,7 +17,7 @@ pub use connection::properties::Properties;
 pub use connection::reply::Reply;
 pub use connection::sasl_credentials::BearerToken;
 pub use connection::security::{ClientSecurity, UserSecurity};
-pub use connection::versions::supported_versions;
+pub use connection::versions::{STROM_VERSION, supported_versions};
 pub use deadline::Deadline;
 pub use error::{CertificateFault, KafkaError, OtherProtocol};
 pub use strom_types::TopicPartition;

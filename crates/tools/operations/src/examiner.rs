@@ -170,7 +170,7 @@ impl Examiner {
                 .iter()
                 .map(|address| (address.clone(), None));
             facts.address_faults =
-                addresses::faults(&self.options, bootstrap.collect(), self.answer_max).await;
+                addresses::faults(&self.options, bootstrap.collect(), None, self.answer_max).await;
             facts.answering_addresses = addresses::answering(&self.options, &facts.address_faults);
             let inventory_timeout = match self.is_thorough {
                 true => self.options.timeout,
@@ -230,7 +230,12 @@ impl Examiner {
         ) = tokio::join!(
             ask_controllers(controllers, &topics, &self.clock),
             of_groups,
-            addresses::faults(&self.options, of_brokers, self.answer_max),
+            addresses::faults(
+                &self.options,
+                of_brokers,
+                Some(cluster.cluster_id.as_str()),
+                self.answer_max
+            ),
             replicas::directories(brokers, &up),
             ClusterHealth::fetch_min_isr(metadata, &topics),
             transactions::fetch(brokers, &up, &topics, self.groups.as_ref(), facts.now_ms),
@@ -253,7 +258,14 @@ impl Examiner {
         facts.gaps.extend(state.inventory.gaps(self.clock.mono()));
         let listener = add_report(reports, &quorum, report, facts).await;
         facts.address_faults.extend(faults);
-        facts.gateway_addresses = addresses::of_gateways(reports, facts, &listener, self.answer_max).await;
+        facts.gateway_addresses = addresses::of_gateways(
+            reports,
+            facts,
+            &listener,
+            cluster.cluster_id.as_str(),
+            self.answer_max,
+        )
+        .await;
         groups.add_to(facts);
         facts.transactions = or_gap(transactions, &mut facts.gaps);
         facts.mirrors = or_gap(mirrors, &mut facts.gaps);

@@ -7,7 +7,7 @@ use strom_kafka_codec::messages::{
     DescribeMirrorsResponse,
 };
 
-use crate::{Client, Deadline, KafkaError, Target};
+use crate::{Client, Deadline, KafkaError, STROM_VERSION, Target};
 
 /// The level of `strom.version` that has mirrors. Check that the server supports it first, because other servers close
 /// the connection.
@@ -187,7 +187,7 @@ impl Client {
             |response: &ApiVersionsResponse| KafkaError::from_code(subject, response.error_code, None);
         let response = self.request_ok(Target::Any, subject, build, failure).await?;
         let mut features = response.finalized_features.iter();
-        Ok(features.any(|one| &*one.name == "strom.version" && one.max_version_level >= level))
+        Ok(features.any(|one| &*one.name == STROM_VERSION && one.max_version_level >= level))
     }
 
     /// All mirrors. Other clusters than Strom have none, and would close the connection if they were asked.

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use strom_kafka_codec::messages::ApiVersionsResponse;
 use strom_kafka_codec::{ApiKey, VersionRange};
 
+/// The feature that gates changes in Strom's own formats and protocols.
+pub const STROM_VERSION: &str = "strom.version";
+
 /// The versions that this client supports. Leaves out versions that identify topics by id, which would need a lookup
 /// for each reply, and versions for several groups at once.
 pub fn supported_versions(key: ApiKey) -> VersionRange {

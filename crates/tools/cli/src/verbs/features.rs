@@ -17,11 +17,8 @@ use self::setting_changes::setting_changes;
 use crate::args::{CLIENT_ID, Confirmation, ConnectionArgs};
 use crate::changes::outcome::Outcomes;
 use crate::exit::Error;
-use crate::kafka::{Client, Deadline, KafkaError, Target};
+use crate::kafka::{Client, Deadline, KafkaError, STROM_VERSION, Target};
 use crate::output::{Block, Output, View, or_dash};
-
-/// The feature that gates changes in Strom's own formats and protocols.
-pub(super) const STROM_VERSION: &str = "strom.version";
 
 /// From this level on, the nodes' files vote on the cluster settings.
 const CLUSTER_SETTINGS_LEVEL: i16 = 10;

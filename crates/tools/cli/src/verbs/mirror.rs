@@ -32,10 +32,10 @@ use clap::{Args, Subcommand};
 
 use crate::args::ConnectionArgs;
 use crate::exit::Error;
-use crate::kafka::Client;
 use crate::kafka::admin::mirrors::{MIRRORS_LEVEL, STANDBY_MIRRORS_LEVEL};
+use crate::kafka::{Client, STROM_VERSION};
 use crate::output::Output;
-use crate::verbs::features::{self, STROM_VERSION};
+use crate::verbs::features;
 
 const EXAMPLES: &str = "\
 Examples:

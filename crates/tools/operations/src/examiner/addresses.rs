@@ -7,13 +7,16 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use strom_diagnosis::{AddressFault, Facts};
 use strom_kafka_client::{Address, Client, Connection, Deadline, KafkaError, Options};
-use strom_kafka_codec::messages::DescribeClusterResponse;
+use strom_kafka_codec::messages::{ApiVersionsRequest, DescribeClusterResponse};
 use strom_proto::v1::DescribeNodesReply;
 use strom_proto::v1::node_description::State;
+use strom_types::ErrorCode;
 
 use crate::health::health_report;
 
 const CONCURRENT_DIALS: usize = 64;
+/// From this version of ApiVersions on, a client can name the cluster and the broker that it expects (KIP-1242).
+const EXPECTS_SINCE_VERSION: i16 = 5;
 /// Gateways report every two seconds.
 const REPORT_AGE_MS_MAX: u64 = 2_500;
 
@@ -39,8 +42,14 @@ pub(super) fn answering(options: &Options, faults: &[AddressFault]) -> Vec<Strin
         .collect()
 }
 
-pub(super) async fn faults(options: &Options, addresses: Addresses, limit: Duration) -> Vec<AddressFault> {
-    let errors = dial(options, addresses.keys().cloned().collect(), limit).await;
+/// `cluster_id` is that of the brokers.
+pub(super) async fn faults(
+    options: &Options,
+    addresses: Addresses,
+    cluster_id: Option<&str>,
+    limit: Duration,
+) -> Vec<AddressFault> {
+    let errors = dial(options, addresses.clone(), cluster_id, limit).await;
     let faults = errors.into_iter().map(|(address, error)| AddressFault {
         address: address.to_string(),
         broker: addresses.get(&address).copied().flatten(),
@@ -55,14 +64,55 @@ pub(super) async fn faults(options: &Options, addresses: Addresses, limit: Durat
 }
 
 /// Asks each server for its API versions, which needs no login. Returns the errors.
-async fn dial(options: &Options, addresses: Vec<Address>, limit: Duration) -> Vec<(Address, KafkaError)> {
+async fn dial(
+    options: &Options,
+    addresses: Addresses,
+    cluster_id: Option<&str>,
+    limit: Duration,
+) -> Vec<(Address, KafkaError)> {
     let security = &options.security.without_login();
-    let dials = stream::iter(addresses).map(|address| async move {
-        let opened = Connection::open(&address, &options.client_id, security, Deadline::after(limit)).await;
-        opened.err().map(|error| (address, error))
+    let dials = stream::iter(addresses).map(|(address, broker)| async move {
+        let deadline = Deadline::after(limit);
+        let outcome = match Connection::open(&address, &options.client_id, security, deadline).await {
+            Ok(connection) => check_cluster(&connection, options, cluster_id.zip(broker), deadline).await,
+            Err(error) => Err(error),
+        };
+        outcome.err().map(|error| (address, error))
     });
     let outcomes: Vec<_> = dials.buffered(CONCURRENT_DIALS).collect().await;
     outcomes.into_iter().flatten().collect()
+}
+
+/// Fails only if the server says that it lacks this cluster id or broker. Older servers cannot say that without a login.
+async fn check_cluster(
+    connection: &Connection,
+    options: &Options,
+    expected: Option<(&str, i32)>,
+    deadline: Deadline,
+) -> Result<(), KafkaError> {
+    // Kafka closes a connection that repeats ApiVersions before its login.
+    let can_ask = connection.is_strom()
+        && connection
+            .version::<ApiVersionsRequest>()
+            .is_ok_and(|version| version >= EXPECTS_SINCE_VERSION);
+    let Some((cluster_id, node_id)) = expected.filter(|_| can_ask) else {
+        return Ok(());
+    };
+    let request = |_| ApiVersionsRequest {
+        client_software_name: options.client_id.to_string().into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+        cluster_id: Some(cluster_id.to_owned().into()),
+        node_id,
+    };
+    match connection.call(deadline, request).await {
+        Ok(reply) if i32::from(reply.error_code) == ErrorCode::RebootstrapRequired as i32 => {
+            Err(KafkaError::Connect {
+                address: connection.address().to_string(),
+                reason: format!("it belongs to another cluster, or does not serve broker {node_id}"),
+            })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// What the running gateways advertise on one listener. Other listeners may be meant for other networks.
@@ -85,6 +135,7 @@ pub(super) async fn of_gateways(
     client: &Client,
     facts: &Facts,
     listener: &str,
+    cluster_id: &str,
     limit: Duration,
 ) -> BTreeMap<String, Option<String>> {
     let mut all = advertised(&facts.nodes, listener);
@@ -96,8 +147,18 @@ pub(super) async fn of_gateways(
     let is_untried = |(text, address): &(&String, &Address)| {
         !is_wildcard(address) && !facts.answering_addresses.contains(text)
     };
-    let untried = all.iter().filter(is_untried).map(|(_, address)| address.clone());
-    let mut errors = BTreeMap::from_iter(dial(client.options(), untried.collect(), limit).await);
+    // A gateway serves all brokers.
+    let broker = facts
+        .brokers
+        .iter()
+        .find(|(_, broker)| broker.is_up)
+        .map(|(id, _)| *id);
+    let untried = all
+        .iter()
+        .filter(is_untried)
+        .map(|(_, address)| (address.clone(), broker));
+    let mut errors =
+        BTreeMap::from_iter(dial(client.options(), untried.collect(), Some(cluster_id), limit).await);
     // A gateway that closes the connection was reached.
     errors.retain(|_, error| !matches!(error, KafkaError::Lost { .. }));
     if !errors.is_empty() {

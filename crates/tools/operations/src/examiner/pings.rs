@@ -1,7 +1,7 @@
 //! Whether the nodes ping each other.
 
 use strom_diagnosis::{Facts, QuorumFacts};
-use strom_kafka_client::{Client, Deadline, KafkaError, Target};
+use strom_kafka_client::{Client, Deadline, KafkaError, STROM_VERSION, Target};
 use strom_kafka_codec::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use strom_proto::v1::node_description::State;
 
@@ -30,5 +30,5 @@ pub(super) async fn are_sent(client: &Client, facts: &Facts) -> bool {
         return false;
     };
     let mut features = versions.finalized_features.iter();
-    features.any(|one| &*one.name == "strom.version" && one.max_version_level >= PINGS_LEVEL)
+    features.any(|one| &*one.name == STROM_VERSION && one.max_version_level >= PINGS_LEVEL)
 }

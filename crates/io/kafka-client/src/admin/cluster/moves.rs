@@ -5,7 +5,7 @@ use strom_kafka_codec::messages::{
 };
 
 use super::supported_level::api_versions;
-use crate::{Client, Deadline, KafkaError, Target};
+use crate::{Client, Deadline, KafkaError, STROM_VERSION, Target};
 
 const MOVES_LEVEL: i16 = 10;
 const SUBJECT: &str = "drains and rebalances";
@@ -14,7 +14,7 @@ const SUBJECT: &str = "drains and rebalances";
 pub async fn has_controller_moves(client: &Client) -> Result<bool, KafkaError> {
     let versions = api_versions(client, SUBJECT).await?;
     let mut features = versions.finalized_features.iter();
-    Ok(features.any(|one| &*one.name == "strom.version" && one.max_version_level >= MOVES_LEVEL))
+    Ok(features.any(|one| &*one.name == STROM_VERSION && one.max_version_level >= MOVES_LEVEL))
 }
 
 pub async fn alter_moves(client: &Client, request: &AlterMovesRequest) -> Result<(), KafkaError> {

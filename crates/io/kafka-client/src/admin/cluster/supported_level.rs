@@ -2,13 +2,13 @@
 
 use strom_kafka_codec::messages::{ApiVersionsRequest, ApiVersionsResponse};
 
-use crate::{Client, Deadline, KafkaError, Target};
+use crate::{Client, Deadline, KafkaError, STROM_VERSION, Target};
 
 /// A server that supports the level has its requests, at any finalized level. Other servers would close the connection.
 pub async fn supports_level(client: &Client, level: i16, subject: &str) -> Result<bool, KafkaError> {
     let versions = api_versions(client, subject).await?;
     let mut features = versions.supported_features.iter();
-    Ok(features.any(|one| &*one.name == "strom.version" && one.max_version >= level))
+    Ok(features.any(|one| &*one.name == STROM_VERSION && one.max_version >= level))
 }
 
 pub(super) async fn api_versions(client: &Client, subject: &str) -> Result<ApiVersionsResponse, KafkaError> {

@@ -16,10 +16,10 @@ use super::topic_table::topic_table;
 use crate::args::TimeSpan;
 use crate::exit::Error;
 use crate::kafka::admin::mirrors::{CopyState, MIRROR_CHECKS_LEVEL, MirrorAction, MirroredNames};
-use crate::kafka::{Client, KafkaError};
+use crate::kafka::{Client, KafkaError, STROM_VERSION};
 use crate::output::{Block, Output, View};
 use crate::progress::Progress;
-use crate::verbs::features::{self, STROM_VERSION};
+use crate::verbs::features;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Limit of partitions whose reasons are shown.

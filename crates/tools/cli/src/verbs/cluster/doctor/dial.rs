@@ -4,9 +4,7 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use strom_kafka_codec::ApiKey;
-use strom_kafka_codec::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeClusterResponse,
-};
+use strom_kafka_codec::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, lookup_host};
@@ -16,7 +14,6 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use crate::args::CLIENT_ID;
 use crate::datetime::Timestamp;
 use crate::kafka::{Address, ClientSecurity, Connection, Deadline, KafkaError, OtherProtocol};
-use crate::verbs::features::STROM_VERSION;
 
 /// The reply of a server.
 #[derive(Debug)]
@@ -168,21 +165,10 @@ async fn describe_server(
         cluster.error_code,
         cluster.error_message.as_deref(),
     )?;
-    let about: ApiVersionsResponse = connection
-        .call(deadline, |_| ApiVersionsRequest {
-            client_software_name: CLIENT_ID.into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            ..Default::default()
-        })
-        .await?;
     // Strom returns the broker whose address the client used as the controller id. Kafka returns any broker.
-    let is_strom = about
-        .supported_features
-        .iter()
-        .any(|f| f.name.as_str() == STROM_VERSION);
     Ok(DialReply {
         certificate_ends: connection.certificate().and_then(end_of),
-        broker: is_strom.then_some(cluster.controller_id),
+        broker: connection.is_strom().then_some(cluster.controller_id),
         cluster,
     })
 }
