@@ -97,7 +97,10 @@ def suspects(judged: Impact, impacts: list[Impact], examination: Period, control
     since = max(judged.period.start, examination.start - NOTICE_S)
     in_force = [impact for impact in impacts if impact.period.start <= examination.end and impact.period.end > since]
     names = {name for impact in in_force for name in impact.names}
-    roles = [role.partition("-")[0] for role in {role for impact in in_force for role in impact.roles}]
+    hit = [role.split("-") for role in {role for impact in in_force for role in impact.roles}]
+    roles, racks = [role for role, _ in hit], [f"rack-{number}" for _, number in hit]
+    # One role does not make a rack.
+    names |= {rack for rack in racks if racks.count(rack) > 1}
     # These findings cannot name a node, because no node can report.
     if any(impact.stops_processes and impact.roles for impact in in_force):
         names |= {"no-quorum"} if 2 * roles.count("controller") > controllers else set()
@@ -116,6 +119,18 @@ def check_diagnosis(examinations: list[Examination]) -> Iterator[Anomaly]:
     if is_conclusive(examinations) and not any(each.is_right() for each in examinations):
         causes = sorted({each.first["cause"] if each.first else "none" for each in examinations})
         yield "cause", f"the first finding names none of {sorted(examinations[-1].suspects)}: {causes}"
+
+
+def check_steady(examinations: list[Examination]) -> Iterator[Anomaly]:
+    """While a client waits, a right answer does not excuse wrong ones before or after it."""
+    wrong: list[Examination] = []
+    for each in examinations:
+        if each.is_right() or wrong and each.period.start - wrong[-1].period.end > WRONG_S:
+            yield from check_diagnosis(wrong)
+            wrong = []
+        if not each.is_right():
+            wrong.append(dataclasses.replace(each, is_required=False))
+    yield from check_diagnosis(wrong)
 
 
 def check_leftovers(findings: list[Finding], standing: list[Standing]) -> Iterator[Anomaly]:

@@ -26,6 +26,7 @@ STORE, DISK, MIRROR = impact("object-store"), impact("disk of broker 1"), impact
 CONTROLLER_LINK = impact(roles="controller-0 controller-1", stops_processes=False)
 DOWN, NO_QUORUM = finding("Broker 0 is down"), finding("The controllers have lost their quorum", "no-quorum")
 UNREACHABLE = finding("The cluster cannot be reached", "unreachable")
+RACK_DOWN = finding("Zone rack-1 is down")
 STORE_FAILS = finding("Requests to the object store fail", "object-store")
 
 
@@ -37,6 +38,12 @@ def diagnosed(first: Finding | None, judged: Impact = BROKER_1, *others: Impact)
 
 def missed(*moments: float, is_required: bool = False) -> Iterable[Anomaly]:
     return checker.check_diagnosis([Examination(None, {"broker 1"}, Period(at, at + 1), is_required) for at in moments])
+
+
+def flickered(answers: str) -> Iterable[Anomaly]:
+    """One character a second: `+` is right, `-` is wrong, and a space means that no client waits."""
+    given = [(at, DOWN if each == "+" else None) for at, each in enumerate(answers) if each != " "]
+    return checker.check_steady([Examination(first, {"broker 0"}, Period(at, at + 1)) for at, first in given])
 
 
 def left(remaining: Finding) -> Iterable[Anomaly]:
@@ -86,6 +93,10 @@ CASES = [
     ("cause", diagnosed(UNREACHABLE, impact(roles="gateway-0")), diagnosed(UNREACHABLE, impact(roles="gateway-0 gateway-1"))),
     ("cause", missed(0, 5), missed(0, 4)),
     ("cause", missed(0, is_required=True), missed()),
+    ("cause", flickered("+------"), flickered("+-----+-----")),
+    ("cause", flickered("------+"), flickered("-----+")),
+    ("cause", flickered("+-    -"), flickered("+-      -")),
+    ("cause", diagnosed(RACK_DOWN), diagnosed(RACK_DOWN, BROKER_1, impact(roles="gateway-1"))),
     ("leftover", left(DOWN), left(finding("Broker 0 was elected uncleanly", is_event=True))),
     ("leftover", of_group("orders", "stopped-group"), of_group("writer-0", "stopped-group")),
     ("leftover", of_group("writer-0", "rebalancing"), of_group("writer-0", "stopped-group")),

@@ -42,7 +42,7 @@ class LiveNodes(Nodes):
         """What a finding may call this process."""
         roles = [] if node in self.gateways else [*self.roles(node), "node"]
         admin_port = f"admin port {self.admin(node).rpartition(':')[2]}"
-        return {self.host(node), admin_port, f"rack-{node[1]}", *(f"{role} {self.node_id(node)}" for role in roles)}
+        return {self.host(node), admin_port, *(f"{role} {self.node_id(node)}" for role in roles)}
 
     def gateway_address(self, node: Node, listener: str = PLAINTEXT) -> str:
         return f"{self.host(node)}:{self.listeners[listener]}"

@@ -25,6 +25,8 @@ from harness.nodes import Node
 SHARED_DISK = Standing("shared-file-system")
 # Below this share of free space, the trash gives up its records.
 ROOMY = 0.2
+# A finding that flickers has not ended.
+CALM_ANSWERS = 4
 
 
 def outruns_consumers(topic: Topic) -> bool:
@@ -114,11 +116,8 @@ class Diagnosis(Check):
 
     def examine(self, impacts: list[Impact], is_required: bool) -> None:
         run, nodes, had_waited = self.run, self.run.nodes, self.has_waiting_client()
-
-        def is_named(impact: Impact) -> bool:
-            return any(each.is_right() and each.has_waiting_client >= had_waited for each in self.examinations[impact])
-
-        if not (impacts := [impact for impact in impacts if not is_named(impact)]):
+        impacts = [impact for impact in impacts if had_waited or not any(each.is_right() for each in self.examinations[impact])]
+        if not impacts:
             return
         period = Period()
         try:
@@ -139,13 +138,14 @@ class Diagnosis(Check):
             after_waits = [each for each in examinations if each.has_waiting_client]
             run.figures["diagnoses"] += checker.is_conclusive(examinations)
             run.figures["diagnoses_after_waits"] += checker.is_conclusive(after_waits)
-            # A finding that was right at first must still be right when clients have waited.
-            anomalies = list(checker.check_diagnosis(examinations)) or checker.check_diagnosis(after_waits)
+            # A finding that was right at first must stay right while clients wait.
+            anomalies = (list(checker.check_diagnosis(examinations)) or list(checker.check_diagnosis(after_waits))
+                         or checker.check_steady(after_waits))
             run.report("diagnosis", anomalies, f"while {impact.text}, ")
         run.spawn(self.name, lambda: self.wait_for_events_only(repaired_at), self.settled)
 
     def wait_for_events_only(self, repaired_at: float) -> None:
-        run, logged = self.run, set()
+        run, logged, calm = self.run, set(), []
         while not run.stopping.is_set():
             lasted_s = round(time.time() - repaired_at)
             try:
@@ -153,8 +153,9 @@ class Diagnosis(Check):
                 leftovers = list(checker.check_leftovers(self.findings(run.nodes.all_gateways), standing))
             except CommandFailed as failure:
                 leftovers = [("leftover", str(failure))]
-            if not leftovers or lasted_s >= run.options.settle_limit_s:
-                run.figures["findings_lasted_s"] = lasted_s
+            calm = [] if leftovers else [*calm, lasted_s]
+            if len(calm) == CALM_ANSWERS or leftovers and lasted_s >= run.options.settle_limit_s:
+                run.figures["findings_lasted_s"] = min([lasted_s, *calm])
                 run.report("diagnosis", leftovers, f"{lasted_s} s after the last repair: ")
                 return
             # The evidence changes all the time.
