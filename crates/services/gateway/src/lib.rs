@@ -10,6 +10,7 @@ mod backup_report;
 mod broker_addresses;
 mod brokers;
 mod client_problems;
+mod client_software;
 mod client_telemetry;
 mod config;
 mod connected_clients;

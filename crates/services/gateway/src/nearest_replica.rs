@@ -7,7 +7,7 @@ use strom_locks::Mutex;
 use strom_metadata::{Image, PartitionState};
 use strom_types::{BrokerId, Mono, TopicIdPartition};
 
-use crate::net::{JAVA_CLIENT, is_librdkafka};
+use crate::client_software::{JAVA_CLIENT, is_librdkafka};
 
 /// How long a consumer reads from the leader after a follower has failed to answer it.
 const LEADER_ONLY: Duration = Duration::from_secs(60);

@@ -3,7 +3,6 @@
 mod activity;
 mod address;
 mod broker_hosts;
-mod client_software;
 mod client_stream;
 mod connection_info;
 mod file_reply;
@@ -16,7 +15,6 @@ mod throttle;
 pub(crate) use activity::{ConnectionActivity, PendingRequest};
 pub(crate) use address::Address;
 pub(crate) use broker_hosts::BrokerHosts;
-pub(crate) use client_software::{ClientSoftware, JAVA_CLIENT, is_librdkafka};
 pub(crate) use client_stream::ClientStream;
 pub(crate) use connection_info::{CloseReason, ConnectionInfo};
 pub(crate) use file_reply::FileReply;

@@ -15,9 +15,9 @@ use super::coordinators::coordinator_id;
 use super::nodes::Node;
 use super::transactions::{check_level, upgrade_hint};
 use super::{Call, Start};
+use crate::client_software::is_librdkafka;
 use crate::coordinator_lookups::UNKNOWN_BROKER;
 use crate::error_codes::{error_text, kafka};
-use crate::net::is_librdkafka;
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;

@@ -11,9 +11,10 @@ use strom_types::ErrorCode;
 
 use super::call::decode;
 use super::{Api, Call, Handler, Start};
+use crate::client_software::{ClientSoftware, JAVA_CLIENT};
 use crate::error_codes::kafka;
 use crate::login::FOR_LOGIN;
-use crate::net::{ClientSoftware, JAVA_CLIENT, RequestFailure};
+use crate::net::RequestFailure;
 
 const ERROR_CODE_SINCE_VERSION: i16 = 13;
 

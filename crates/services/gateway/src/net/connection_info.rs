@@ -10,7 +10,8 @@ use strom_tasks::Shutdown;
 use strom_types::{BrokerId, Mono};
 use thiserror::Error;
 
-use super::{Address, ClientSoftware, ConnectionActivity, ReplyLimit, RequestFailure, Throttle};
+use super::{Address, ConnectionActivity, ReplyLimit, RequestFailure, Throttle};
+use crate::client_software::ClientSoftware;
 use crate::coordinator_lookups::CoordinatorLookups;
 use crate::login::Login;
 use crate::nearest_replica::{FollowerReads, Redirects};

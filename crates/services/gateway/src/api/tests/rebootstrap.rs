@@ -11,8 +11,9 @@ use strom_types::ErrorCode;
 
 use super::cluster::{Cluster, broker_record, connection};
 use super::sockets::Client;
+use crate::client_software::JAVA_CLIENT;
 use crate::error_codes::kafka;
-use crate::net::{ConnectionInfo, JAVA_CLIENT, RequestFailure};
+use crate::net::{ConnectionInfo, RequestFailure};
 use crate::server::ListenerSecurity;
 
 async fn dismissed(cluster: &Cluster, software: &'static str) -> Arc<ConnectionInfo> {
