@@ -9,7 +9,7 @@ use strom_types::{Offset, TopicPartition};
 use crate::facts::{GroupFacts, Owner};
 
 /// No shorter time without a commit is a stall.
-const STALL_MS_MIN: u64 = 15_000;
+pub(crate) const STALL_MS_MIN: u64 = 15_000;
 /// The same before a commit has shown how often the group commits.
 const FIRST_STALL_MS: u64 = 120_000;
 /// One record holds up the start offset of a share group during all its deliveries.
@@ -64,6 +64,11 @@ pub(crate) fn lag_of(partition: &PartitionProgress) -> i64 {
 pub(crate) fn waited_ms(partition: &PartitionProgress) -> u64 {
     let of_runs = partition.ended_runs.map_or(0, |runs| runs.waited_ms);
     of_runs.max(partition.stalled_ms)
+}
+
+/// Whether records that were written while the group was watched have been deleted before its first commit.
+pub(crate) fn has_lost_its_first_records(partition: &PartitionProgress) -> bool {
+    partition.committed.is_none() && partition.expired_ms.is_some()
 }
 
 /// A stall does not end because its consumer leaves.

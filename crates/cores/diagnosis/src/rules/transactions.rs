@@ -7,7 +7,7 @@ use crate::facts::{Facts, GroupFacts, OpenTransaction};
 use crate::finding::FindingKind::OpenTransaction as Open;
 use crate::finding::Severity::{Notice, Warning};
 use crate::finding::{Finding, Subject};
-use crate::pace::{key_of, waited_ms, waits_at_stable_offset};
+use crate::pace::{STALL_MS_MIN, has_lost_its_first_records, key_of, waited_ms, waits_at_stable_offset};
 use crate::text::{duration, last_argument, listed};
 
 /// A transaction that blocks no known group is only a notice, because some frameworks keep theirs open for minutes.
@@ -109,12 +109,15 @@ fn waits(group: &str, keys: &[TopicPartition]) -> String {
 }
 
 pub(super) fn is_at_stable_offset(facts: &Facts, partition: &PartitionProgress) -> bool {
-    facts
-        .stable_offsets
-        .get(&key_of(partition))
-        .is_some_and(|&stable| {
-            waits_at_stable_offset(partition.committed.unwrap_or(stable), stable, partition.end)
-        })
+    let key = key_of(partition);
+    let is_old = |one: &OpenTransaction| one.partitions.contains(&key) && age_ms(facts, one) >= STALL_MS_MIN;
+    // Without a commit, any short transaction would seem to block a consumer that deletions outrun.
+    if has_lost_its_first_records(partition) && !facts.transactions.iter().any(is_old) {
+        return false;
+    }
+    facts.stable_offsets.get(&key).is_some_and(|&stable| {
+        waits_at_stable_offset(partition.committed.unwrap_or(stable), stable, partition.end)
+    })
 }
 
 fn age_ms(facts: &Facts, transaction: &OpenTransaction) -> u64 {

@@ -145,6 +145,28 @@ fn an_open_transaction_is_the_cause_only_at_the_last_stable_offset() {
     );
 }
 
+#[test]
+fn a_group_whose_records_are_deleted_before_its_first_commit_neither_hangs_nor_is_blocked() {
+    let mut facts = reading(|_, first| {
+        stall(first);
+        (first.committed, first.expired_ms) = (None, Some(18_000));
+    });
+    for stable in [150, 149] {
+        facts.stable_offsets.insert(key(0), stable);
+        assert_eq!(
+            causes(&facts),
+            ["Warning: Records were deleted before group billing read them"]
+        );
+    }
+    facts.transactions.push(OpenTransaction {
+        id: "refunds".to_owned(),
+        partitions: [key(0)].into(),
+        started_ms: facts.now_ms - 20_000,
+        ..OpenTransaction::default()
+    });
+    assert!(causes(&facts).contains(&"Warning: The open transaction refunds blocks consumers".to_owned()));
+}
+
 fn lead(facts: &mut Facts, topic: &str, leader: i32) {
     let placement = Placement {
         leader: Some(leader),

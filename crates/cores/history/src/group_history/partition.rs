@@ -46,7 +46,7 @@ pub(super) struct PartitionHistory {
     delay_ms: u64,
     topic_id: Option<TopicId>,
     start: Option<Offset>,
-    /// Since when the log has started after the committed offset of a group that does not keep up.
+    /// Since when the log has started after the position of a group that does not keep up.
     expired_since: Option<Mono>,
     runs: Option<Runs>,
     /// The first and the last sample that found unread records and no owner.
@@ -96,7 +96,12 @@ impl PartitionHistory {
         let lag = lag.map_or(0, |(end, committed)| end.saturating_sub(committed));
         let waited_ms = self.stalled_ms(now).max(self.delay_ms);
         self.compaction.record(now, sample.is_compacted, lag, waited_ms);
-        let is_expired = self.has_commit() && self.committed.last() < self.start;
+        // A single offset after the first end may be the marker of a transaction.
+        let needed = self
+            .committed
+            .last()
+            .or(self.first_end.map(|end| end.saturating_add(1)));
+        let is_expired = needed.is_some() && needed < self.start;
         self.expired_since = match is_expired {
             true => self.expired_since.or(self.is_behind(now, group).then_some(now)),
             false => None,

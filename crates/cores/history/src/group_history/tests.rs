@@ -167,6 +167,22 @@ fn skipped(progress: &GroupProgress) -> Vec<(i64, u64)> {
 }
 
 #[test]
+fn without_a_commit_only_the_records_since_the_first_sample_can_expire() {
+    for (start, expired_ms) in [(501, None), (502, Some(10_000))] {
+        let progress = after(30, |second| {
+            let mut sample = sample(1, 1, None, 500 + second);
+            sample.partitions[0].start = Some(if second < 20 { 0 } else { start });
+            let other = TopicPartition::new("orders", 1);
+            sample
+                .partitions
+                .push(PartitionSample::new(other, Some(second), Some(second)));
+            sample
+        });
+        assert_eq!(progress.partitions[0].expired_ms, expired_ms);
+    }
+}
+
+#[test]
 fn a_skip_is_remembered_for_a_day() {
     let returning = |second| overtaken(second, u32::from(!(10..38).contains(&second)), 500);
     let before = after(30, returning);

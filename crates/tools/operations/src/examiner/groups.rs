@@ -197,6 +197,7 @@ async fn confirm_losses(client: &Client, groups: &mut [GroupFacts], starts: &Off
         let committed = client.committed(&group.group_id).await.unwrap_or_default();
         for partition in group.partitions.iter_mut().filter(|partition| is_lost(partition)) {
             partition.committed = committed.get(&key_of(partition)).copied();
+            partition.expired_ms = partition.committed.and(partition.expired_ms);
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::facts::{Facts, GroupFacts};
 use crate::finding::Finding;
 use crate::finding::FindingKind::{CompactedRecords, ExpiredRecords, SkippedRecords};
 use crate::finding::Severity::Warning;
-use crate::pace::{key_of, lag_of};
+use crate::pace::{has_lost_its_first_records, key_of, lag_of};
 use crate::text::{duration, last_argument, listed};
 
 /// An event also stands for those that follow it within a minute. The group is only noticed to be behind some time later.
@@ -53,23 +53,33 @@ fn expired(facts: &Facts, group: &GroupFacts) -> Option<Finding> {
     // A share group skips deleted records by itself.
     let partitions = group.partitions().filter(|_| !group.progress.is_share_group);
     let (keys, records): (Vec<_>, Vec<_>) = partitions.filter_map(missed).unzip();
-    let records = quantity(records.into_iter().reduce(i64::saturating_add)?, "record");
+    let mut uncommitted = group.stuck_partitions();
+    uncommitted.retain(|one| !group.progress.is_share_group && has_lost_its_first_records(one));
+    let uncommitted = Vec::from_iter(uncommitted.into_iter().map(key_of));
+    if keys.is_empty() && uncommitted.is_empty() {
+        return None;
+    }
     let cause = format!(
         "Records were deleted before group {} read them",
         group.progress.group_id
     );
     let age_ms = group.partitions().filter_map(|one| one.expired_ms).max();
-    let finding = finding(group, Warning, ExpiredRecords, cause)
-        .evidence(format!(
-            "The logs of {} start {records} after its committed offsets.",
-            listed(&keys)
-        ))
+    let mut finding = finding(group, Warning, ExpiredRecords, cause)
         .since(age_ms.map(|age_ms| age_ms.saturating_add(group.progress.sampled_ms_ago)));
-    let mut finding = with_deleters(
-        facts,
-        finding,
-        &Vec::from_iter(keys.into_iter().map(|key| (key, 0))),
-    );
+    if let Some(records) = records.into_iter().reduce(i64::saturating_add) {
+        let (keys, records) = (listed(&keys), quantity(records, "record"));
+        finding.evidence.push(format!(
+            "The logs of {keys} start {records} after its committed offsets."
+        ));
+    }
+    if !uncommitted.is_empty() {
+        let keys = listed(&uncommitted);
+        finding.evidence.push(format!(
+            "It has no committed offset in {keys}, and new records there are already gone."
+        ));
+    }
+    let losses = Vec::from_iter(keys.into_iter().chain(uncommitted).map(|key| (key, 0)));
+    let mut finding = with_deleters(facts, finding, &losses);
     finding.advice += " Delete the group if it is no longer used.";
     Some(finding)
 }
