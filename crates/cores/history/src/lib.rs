@@ -16,7 +16,7 @@ pub use client_problems::{ClientEvent, ClientProblems};
 pub use disk_trend::DiskTrend;
 pub use error_class::ErrorClass;
 pub use event_history::{EventHistory, UnstoredEvents, is_same_event};
-pub use follower_history::FollowerHistory;
+pub use follower_history::{FollowerHistory, ReplicaLag};
 pub use group_history::{
     DepartureSample, GroupHistory, GroupSample, Ownership, PartitionSample, RESTART_MS_MAX, Skip,
 };

@@ -27,8 +27,6 @@ pub(super) struct CatchUp<'a> {
     throttles: Vec<(i32, &'a ReplicationThrottle)>,
     /// Of all brokers. A new rate for the cluster must not slow down one with a higher default.
     reassignment_rate_max: u64,
-    /// A move gives the broker a new replica.
-    is_copying: bool,
 }
 
 impl<'a> CatchUp<'a> {
@@ -56,14 +54,11 @@ impl<'a> CatchUp<'a> {
             lags,
             throttles,
             reassignment_rate_max: rates.max().unwrap_or(0),
-            is_copying,
         }
     }
 
-    /// Unknown during a move, because the leaders also count its replicas.
     pub(super) fn lasted_ms(&self) -> Option<u64> {
-        let ages = self.lags.values().filter_map(|lag| lag.lasted_ms);
-        ages.max().filter(|_| !self.is_copying)
+        self.lags.values().filter_map(|lag| lag.lasted_ms).max()
     }
 
     /// The leaders take turns under the follower's throttle, so progress with one of them is enough.

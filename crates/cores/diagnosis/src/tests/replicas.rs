@@ -195,6 +195,16 @@ fn a_bad_link_explains_the_followers_of_a_leader_with_another_problem() {
 }
 
 #[test]
+fn a_single_link_says_nothing_about_the_other_followers_of_the_leader() {
+    let mut facts = cluster(3);
+    report(&mut facts, &[2], &[1], Bypassed, "");
+    lose(&mut facts, "orders", 1, &[0, 2], 1);
+    let found = causes(&facts);
+    let own = "Warning: The replicas of broker 0 are not in sync";
+    assert!(found.iter().any(|cause| cause == own), "{found:?}");
+}
+
+#[test]
 fn a_follower_that_reaches_its_leader_through_a_tunnel_keeps_its_own_finding() {
     let mut facts = cluster(4);
     report(&mut facts, &[0, 3], &[1], Bypassed, "");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strom_broker_core::broker::Broker;
-use strom_history::FollowerHistory;
+use strom_history::{FollowerHistory, ReplicaLag};
 use strom_metadata::Image;
 use strom_proto::v1::FollowerLag;
 use strom_types::{BrokerId, TopicIdPartition};
@@ -43,10 +43,17 @@ fn under_replicated(image: &Image, leader: BrokerId) -> Arc<[TopicIdPartition]> 
         .collect()
 }
 
-fn lags_outside_isr(broker: &Broker, image: &Image, keys: &[TopicIdPartition]) -> Vec<(BrokerId, u64)> {
+fn lags_outside_isr(broker: &Broker, image: &Image, keys: &[TopicIdPartition]) -> Vec<ReplicaLag> {
     keys.iter()
-        .filter_map(|key| broker.partitions().get(*key))
-        .flat_map(|partition| partition.as_leader().lags_outside_isr())
-        .filter(|(id, _)| image.broker(*id).is_some_and(|follower| !follower.fenced))
+        .filter_map(|key| broker.partitions().get(*key).zip(image.partition(*key)))
+        .flat_map(|(partition, state)| {
+            let lags = partition.as_leader().lags_outside_isr().into_iter();
+            lags.map(|(follower, offsets)| ReplicaLag {
+                follower,
+                offsets,
+                is_new: state.adding.contains(&follower),
+            })
+        })
+        .filter(|lag| image.broker(lag.follower).is_some_and(|one| !one.fenced))
         .collect()
 }
