@@ -66,11 +66,6 @@ pub(crate) fn waited_ms(partition: &PartitionProgress) -> u64 {
     of_runs.max(partition.stalled_ms)
 }
 
-/// Whether records that were written while the group was watched have been deleted before its first commit.
-pub(crate) fn has_lost_its_first_records(partition: &PartitionProgress) -> bool {
-    partition.committed.is_none() && partition.expired_ms.is_some()
-}
-
 /// A stall does not end because its consumer leaves.
 fn longest_stall_ms(partition: &PartitionProgress) -> u64 {
     earlier_stall_ms(partition).max(partition.stalled_ms)

@@ -7,7 +7,7 @@ use crate::facts::{Facts, GroupFacts, OpenTransaction};
 use crate::finding::FindingKind::OpenTransaction as Open;
 use crate::finding::Severity::{Notice, Warning};
 use crate::finding::{Finding, Subject};
-use crate::pace::{STALL_MS_MIN, has_lost_its_first_records, key_of, waited_ms, waits_at_stable_offset};
+use crate::pace::{STALL_MS_MIN, key_of, waited_ms, waits_at_stable_offset};
 use crate::text::{duration, last_argument, listed};
 
 /// A transaction that blocks no known group is only a notice, because some frameworks keep theirs open for minutes.
@@ -109,15 +109,15 @@ fn waits(group: &str, keys: &[TopicPartition]) -> String {
 }
 
 pub(super) fn is_at_stable_offset(facts: &Facts, partition: &PartitionProgress) -> bool {
-    let key = key_of(partition);
-    let is_old = |one: &OpenTransaction| one.partitions.contains(&key) && age_ms(facts, one) >= STALL_MS_MIN;
-    // Without a commit, any short transaction would seem to block a consumer that deletions outrun.
-    if has_lost_its_first_records(partition) && !facts.transactions.iter().any(is_old) {
+    let Some(&stable) = facts.stable_offsets.get(&key_of(partition)) else {
         return false;
+    };
+    let waits_at = |position| waits_at_stable_offset(position, stable, partition.end);
+    match (partition.committed, partition.expired_ms.and(partition.start)) {
+        // Deletions have passed it before its first commit, so its stall is older than the records that are left.
+        (None, Some(start)) => waits_at(start.min(stable)) && partition.start_age_ms >= Some(STALL_MS_MIN),
+        (committed, _) => waits_at(committed.unwrap_or(stable)),
     }
-    facts.stable_offsets.get(&key).is_some_and(|&stable| {
-        waits_at_stable_offset(partition.committed.unwrap_or(stable), stable, partition.end)
-    })
 }
 
 fn age_ms(facts: &Facts, transaction: &OpenTransaction) -> u64 {

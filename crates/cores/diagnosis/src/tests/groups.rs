@@ -145,19 +145,23 @@ fn an_open_transaction_is_the_cause_only_at_the_last_stable_offset() {
     );
 }
 
+const DELETED: &str = "Warning: Records were deleted before group billing read them";
+
+fn lose_first_records(first: &mut PartitionProgress) {
+    stall(first);
+    (first.committed, first.start, first.expired_ms) = (None, Some(120), Some(18_000));
+}
+
 #[test]
-fn a_group_whose_records_are_deleted_before_its_first_commit_neither_hangs_nor_is_blocked() {
-    let mut facts = reading(|_, first| {
-        stall(first);
-        (first.committed, first.expired_ms) = (None, Some(18_000));
-    });
-    for stable in [150, 149] {
+fn a_transaction_blocks_a_group_without_a_commit_only_if_it_has_held_the_log_start() {
+    let mut facts = reading(|_, first| lose_first_records(first));
+    for (stable, start_age_ms) in [(150, 16_000), (149, 16_000), (120, 2_000)] {
         facts.stable_offsets.insert(key(0), stable);
-        assert_eq!(
-            causes(&facts),
-            ["Warning: Records were deleted before group billing read them"]
-        );
+        facts.groups[0].progress.partitions[2].start_age_ms = Some(start_age_ms);
+        assert_eq!(causes(&facts), [DELETED]);
     }
+    facts.groups[0].progress.partitions[2].start_age_ms = Some(16_000);
+    assert!(causes(&facts).contains(&"Warning: An open transaction blocks group billing".to_owned()));
     facts.transactions.push(OpenTransaction {
         id: "refunds".to_owned(),
         partitions: [key(0)].into(),
@@ -165,6 +169,27 @@ fn a_group_whose_records_are_deleted_before_its_first_commit_neither_hangs_nor_i
         ..OpenTransaction::default()
     });
     assert!(causes(&facts).contains(&"Warning: The open transaction refunds blocks consumers".to_owned()));
+    facts.stable_offsets.insert(key(0), 140);
+    assert_eq!(
+        causes(&facts),
+        [DELETED, "Notice: The transaction refunds is still open"]
+    );
+}
+
+#[test]
+fn a_loss_before_the_first_commit_stays_during_a_rebalance_and_beside_a_backlog() {
+    let changes: [fn(&mut GroupFacts); 2] = [
+        |group| group.owners = None,
+        |group| group.progress.partitions[0].delay_ms = 12_000,
+    ];
+    for change in changes {
+        let facts = reading(|group, first| {
+            lose_first_records(first);
+            change(group);
+        });
+        assert_eq!(causes(&facts)[0], DELETED);
+        assert_eq!(diagnose(&facts)[0].age_ms, Some(18_000));
+    }
 }
 
 fn lead(facts: &mut Facts, topic: &str, leader: i32) {

@@ -207,6 +207,10 @@ impl PartitionHistory {
         now: Mono,
         commit_interval_ms: u64,
     ) -> PartitionProgress {
+        let start_written = self
+            .expired_since
+            .and(self.start)
+            .and_then(|start| self.ends.passed(start));
         PartitionProgress {
             topic: key.topic.to_string(),
             partition: key.partition,
@@ -221,6 +225,7 @@ impl PartitionHistory {
             ended_runs: self.runs.map(|runs| runs.report(now)),
             unassigned_ms: self.unassigned.map(|(first, last)| last.ms_since(first)),
             expired_ms: self.expired_since.map(|since| now.ms_since(since)),
+            start_age_ms: start_written.map(|since| now.ms_since(since)),
         }
     }
 }

@@ -168,7 +168,7 @@ fn skipped(progress: &GroupProgress) -> Vec<(i64, u64)> {
 
 #[test]
 fn without_a_commit_only_the_records_since_the_first_sample_can_expire() {
-    for (start, expired_ms) in [(501, None), (502, Some(10_000))] {
+    for (start, expired_ms) in [(501, None), (502, Some(10_000)), (524, Some(10_000))] {
         let progress = after(30, |second| {
             let mut sample = sample(1, 1, None, 500 + second);
             sample.partitions[0].start = Some(if second < 20 { 0 } else { start });
@@ -179,6 +179,8 @@ fn without_a_commit_only_the_records_since_the_first_sample_can_expire() {
             sample
         });
         assert_eq!(progress.partitions[0].expired_ms, expired_ms);
+        let is_old = progress.partitions[0].start_age_ms.map(|ms| ms > 15_000);
+        assert_eq!(is_old, expired_ms.map(|_| start == 502));
     }
 }
 

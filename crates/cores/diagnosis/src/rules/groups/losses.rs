@@ -13,7 +13,7 @@ use crate::facts::{Facts, GroupFacts};
 use crate::finding::Finding;
 use crate::finding::FindingKind::{CompactedRecords, ExpiredRecords, SkippedRecords};
 use crate::finding::Severity::Warning;
-use crate::pace::{has_lost_its_first_records, key_of, lag_of};
+use crate::pace::{key_of, lag_of, waited_ms};
 use crate::text::{duration, last_argument, listed};
 
 /// An event also stands for those that follow it within a minute. The group is only noticed to be behind some time later.
@@ -53,9 +53,7 @@ fn expired(facts: &Facts, group: &GroupFacts) -> Option<Finding> {
     // A share group skips deleted records by itself.
     let partitions = group.partitions().filter(|_| !group.progress.is_share_group);
     let (keys, records): (Vec<_>, Vec<_>) = partitions.filter_map(missed).unzip();
-    let mut uncommitted = group.stuck_partitions();
-    uncommitted.retain(|one| !group.progress.is_share_group && has_lost_its_first_records(one));
-    let uncommitted = Vec::from_iter(uncommitted.into_iter().map(key_of));
+    let uncommitted = lost_before_first_commit(group);
     if keys.is_empty() && uncommitted.is_empty() {
         return None;
     }
@@ -63,7 +61,9 @@ fn expired(facts: &Facts, group: &GroupFacts) -> Option<Finding> {
         "Records were deleted before group {} read them",
         group.progress.group_id
     );
-    let age_ms = group.partitions().filter_map(|one| one.expired_ms).max();
+    let all = group.partitions().chain(uncommitted.iter().copied());
+    let age_ms = all.filter_map(|one| one.expired_ms).max();
+    let uncommitted = Vec::from_iter(uncommitted.into_iter().map(key_of));
     let mut finding = finding(group, Warning, ExpiredRecords, cause)
         .since(age_ms.map(|age_ms| age_ms.saturating_add(group.progress.sampled_ms_ago)));
     if let Some(records) = records.into_iter().reduce(i64::saturating_add) {
@@ -82,6 +82,19 @@ fn expired(facts: &Facts, group: &GroupFacts) -> Option<Finding> {
     let mut finding = with_deleters(facts, finding, &losses);
     finding.advice += " Delete the group if it is no longer used.";
     Some(finding)
+}
+
+/// Does not depend on the partitions' owners, which are unknown during a rebalance.
+fn lost_before_first_commit(group: &GroupFacts) -> Vec<&PartitionProgress> {
+    let limit_ms = group.stall_limit_ms();
+    let is_lost = |one: &&PartitionProgress| {
+        one.committed.is_none() && one.expired_ms.is_some() && waited_ms(one) >= limit_ms
+    };
+    let partitions = group.progress.partitions.iter();
+    partitions
+        .filter(|_| !group.progress.is_share_group)
+        .filter(is_lost)
+        .collect()
 }
 
 /// The number of records, and the age of the last skip, by topic and partition.
