@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use strom_proto::v1::node_description::State;
 use strom_proto::v1::{
-    CertificateExpiry, DescribeNodesReply, GroupProgress, NodeDescription, NodeProblem, NodeStatus,
+    CertificateExpiry, DescribeNodesReply, GatewayWithoutController, GroupProgress, NodeDescription,
+    NodeProblem, NodeStatus,
 };
 use strom_types::{Offset, TopicPartition};
 
@@ -105,8 +107,11 @@ pub struct ProcessFacts {
 pub enum QuorumFacts {
     #[default]
     Unknown,
-    /// With the error.
-    NoLeader(String),
+    NoLeader {
+        error: String,
+        /// The only report that is available, because the others come through the active controller.
+        gateway: Box<GatewayWithoutController>,
+    },
     Active {
         voters: usize,
         /// The voters that do not fetch, and for how many milliseconds. `None` = not since the election.
@@ -221,6 +226,17 @@ impl Facts {
             .nodes
             .iter()
             .filter_map(|node| Some((node, node.status.as_ref()?)))
+    }
+
+    /// The last reports of the nodes that run, and their ages.
+    pub(crate) fn current_statuses(&self) -> impl Iterator<Item = (&NodeStatus, u64)> {
+        let answering = match &self.quorum {
+            QuorumFacts::NoLeader { gateway, .. } => gateway.status.as_ref(),
+            QuorumFacts::Unknown | QuorumFacts::Active { .. } => None,
+        };
+        let running = self.statuses().filter(|(node, _)| node.state() == State::Running);
+        let running = running.map(|(node, status)| (status, node.reported_ms_ago));
+        running.chain(answering.map(|status| (status, 0)))
     }
 
     /// How long the oldest of these problems has lasted, on one broker or else on all that are up.

@@ -17,7 +17,7 @@ impl GatewayStance {
     pub fn new(report: &LinkReport, has_alternative: bool) -> Self {
         match report.has_lost_brokers {
             false => GatewayStance::Serving,
-            true if has_alternative || report.has_lost_quorum => GatewayStance::SteppedAside,
+            true if has_alternative || report.without_quorum.is_some() => GatewayStance::SteppedAside,
             true => GatewayStance::LastResort,
         }
     }

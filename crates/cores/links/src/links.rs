@@ -53,8 +53,8 @@ pub struct LinkReport {
     /// No broker that this process reaches has been in steady contact with the cluster, or it reaches only demoted
     /// brokers in time.
     pub has_lost_brokers: bool,
-    /// No controller that this process reaches has had a quorum recently.
-    pub has_lost_quorum: bool,
+    /// For how long no controller that this process reaches has had a quorum. `None` = one had it recently.
+    pub without_quorum: Option<Duration>,
     /// The last metadata entry that a broker with contact has received.
     pub metadata_offset: MetadataOffset,
 }
@@ -247,7 +247,7 @@ impl Links {
     pub fn report(&self, now: Mono) -> LinkReport {
         let mut report = LinkReport {
             has_lost_brokers: self.contact.is_lost() || self.is_on_demoted_side(),
-            has_lost_quorum: self.quorum_age > self.times.round * CONTACT_ROUNDS,
+            without_quorum: Some(self.quorum_age).filter(|age| *age > self.times.round * CONTACT_ROUNDS),
             metadata_offset: self.metadata_offset,
             ..LinkReport::default()
         };

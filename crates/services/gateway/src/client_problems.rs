@@ -4,19 +4,20 @@ mod connections;
 mod errors;
 mod waits;
 
+use std::sync::Arc;
+
 use strom_grpc_client::MetadataCache;
 use strom_history::{ClientEvent, ClientProblems};
 use strom_kafka_codec::{ApiKey, Resource};
 use strom_locks::Mutex;
 use strom_metadata::{Image, TRANSACTION_PROBLEMS_LEVEL};
-use strom_proto::v1::ClientProblem;
 use strom_proto::v1::client_problem::Kind;
+use strom_proto::v1::{ClientProblem, NodeStatus};
 use strom_security::acl::{Operation, ResourceType};
 use strom_tasks::Clock;
 use strom_types::{BrokerId, TopicId};
 
-pub(crate) use connections::connection_usage;
-
+use self::connections::connection_usage;
 use crate::login::LoginFailure;
 use crate::net::ConnectionInfo;
 
@@ -73,6 +74,18 @@ impl ClientProblemLog {
 
     pub(crate) fn report(&self) -> Vec<ClientProblem> {
         self.problems.lock().report(self.clock.mono())
+    }
+
+    /// The part of the gateway's status that is about clients.
+    pub(crate) fn status(&self, connections: &[Arc<ConnectionInfo>]) -> NodeStatus {
+        self.record_waiting(connections, self.clock.mono());
+        let client_problems = self.report();
+        let is_at_limit = (client_problems.iter()).any(|problem| problem.kind() == Kind::ConnectionLimit);
+        NodeStatus {
+            client_problems,
+            connection_usage: is_at_limit.then(|| connection_usage(connections)).flatten(),
+            ..NodeStatus::default()
+        }
     }
 }
 

@@ -8,11 +8,9 @@ use strom_config::configured_keys;
 use strom_grpc_client::StatusReporter;
 use strom_links::GatewayStance;
 use strom_proto::v1;
-use strom_proto::v1::client_problem::Kind;
 use strom_tasks::Shutdown;
 use tokio::sync::watch;
 
-use crate::client_problems::connection_usage;
 use crate::gateway_state::GatewayState;
 use crate::server::ListenerSecurity;
 use crate::unsafe_settings::{UnsafeSetting, UnsafeSettingsLog, ignored_classes, missing_authorizer};
@@ -54,7 +52,7 @@ impl StatusSources<'_> {
             configured_keys: Some(v1::ConfiguredKeys { names: names.clone() }),
             has_authorizer: Some(gateway.authorizer().is_some()),
             jaas_users: jaas_users.clone(),
-            ..client_status(gateway)
+            ..gateway.client_problems().status(&gateway.clients().all())
         };
         reporter.run(status, shutdown).await;
     }
@@ -88,17 +86,4 @@ fn schema_id_conflicts(gateway: &GatewayState) -> Vec<v1::NodeProblem> {
         ..v1::NodeProblem::default()
     });
     problems.collect()
-}
-
-/// The part of the status that is about clients.
-pub(crate) fn client_status(gateway: &GatewayState) -> v1::NodeStatus {
-    let (log, connections) = (gateway.client_problems(), gateway.clients().all());
-    log.record_waiting(&connections, gateway.clock().mono());
-    let client_problems = log.report();
-    let is_at_limit = (client_problems.iter()).any(|problem| problem.kind() == Kind::ConnectionLimit);
-    v1::NodeStatus {
-        client_problems,
-        connection_usage: is_at_limit.then(|| connection_usage(&connections)).flatten(),
-        ..v1::NodeStatus::default()
-    }
 }

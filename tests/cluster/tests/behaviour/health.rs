@@ -11,7 +11,7 @@ use strom_kafka_codec::messages::{CreateAclsRequest, DescribeHealthRequest};
 use strom_proto::v1::client_problem::Kind;
 use strom_proto::v1::{HealthReport, cluster_event, node_problem};
 use strom_records::{BatchBuilder, Codec, Compression, MAX_DECOMPRESSED_BYTES};
-use strom_testkit::Cluster;
+use strom_testkit::{Cluster, ClusterBuilder, Member, Wiring};
 
 const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
@@ -38,6 +38,7 @@ fn names_in_problems(report: &HealthReport) -> Vec<&str> {
     let nodes = report.nodes.iter().flat_map(|reply| &reply.nodes);
     let problems = nodes
         .flat_map(|node| &node.status)
+        .chain(report.gateway.iter().flat_map(|own| &own.status))
         .flat_map(|status| &status.client_problems);
     // The setup also causes transient errors.
     let unknown = problems.filter(|problem| problem.kind() == Kind::UnknownTopic);
@@ -49,6 +50,16 @@ fn created_topics(report: &HealthReport) -> Vec<&str> {
     let events = report.nodes.iter().flat_map(|reply| &reply.events);
     let created = events.filter(|event| event.kind() == cluster_event::Kind::Topic);
     created.map(|event| event.topic.as_str()).collect()
+}
+
+fn with_authorizer() -> ClusterBuilder {
+    Cluster::builder()
+        .setting(
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        )
+        .setting("allow.everyone.if.no.acl.found", "true")
+        .allow_log("the cluster has no ACLs")
 }
 
 /// Reserves a resource for another user.
@@ -68,15 +79,7 @@ async fn reserve(raw: &mut RawClient, resource_type: i8, name: &'static str) {
 
 #[tokio::test]
 async fn the_report_leaves_out_what_the_client_may_not_describe() {
-    let cluster = Cluster::builder()
-        .setting(
-            "authorizer.class.name",
-            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        )
-        .setting("allow.everyone.if.no.acl.found", "true")
-        .allow_log("the cluster has no ACLs")
-        .start()
-        .await;
+    let cluster = with_authorizer().start().await;
     let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     for topic in ["orders", "salaries"] {
         create_topic(&mut raw, topic, 1, &[]).await;
@@ -111,6 +114,33 @@ async fn the_report_leaves_out_what_the_client_may_not_describe() {
     .await;
     assert_eq!(visible.groups.len(), 1);
     assert_eq!(pairs(&visible), [("shop", "orders")]);
+    assert_eq!(visible.gateway, None);
+}
+
+#[tokio::test]
+async fn without_a_controller_the_gateway_reports_its_own_clients() {
+    let builder = with_authorizer().wiring(Wiring::Grpc);
+    // The gateway would step aside if the broker's session ended.
+    let mut cluster = builder
+        .setting("strom.broker.session.timeout.ms", "600000")
+        .start()
+        .await;
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+    reserve(&mut raw, TOPIC, "merger").await;
+    assert_eq!(report(&cluster).await.gateway, None);
+    cluster.kill(Member::Controller(0)).await;
+    let own = until("the gateway has missed the quorum", || async {
+        let mut raw = RawClient::connect(&cluster.bootstrap()).await;
+        for topic in ["merger", "orders"] {
+            describe_topic(&mut raw, topic, false).await;
+        }
+        let own = report(&cluster).await;
+        own.gateway.as_ref()?.without_quorum_ms?;
+        (!names_in_problems(&own).is_empty()).then_some(own)
+    })
+    .await;
+    assert_eq!(names_in_problems(&own), ["orders"]);
+    assert!(!format!("{own:?}").contains("merger"), "{own:?}");
 }
 
 #[tokio::test]

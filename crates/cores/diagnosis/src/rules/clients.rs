@@ -8,7 +8,6 @@ mod refusals;
 mod reports;
 
 use strom_proto::v1::client_problem::Kind;
-use strom_proto::v1::node_description::State;
 
 use self::reports::ProblemReport;
 use crate::facts::Facts;
@@ -16,10 +15,7 @@ use crate::finding::Finding;
 
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     let (mut failures, mut closures, mut refused) = (Vec::new(), Vec::new(), Vec::new());
-    for (node, gateway) in facts
-        .statuses()
-        .filter(|(node, _)| node.state() == State::Running)
-    {
+    for (gateway, reported_ms_ago) in facts.current_statuses() {
         for problem in &gateway.client_problems {
             let reports = match problem.kind() {
                 Kind::Unknown => continue,
@@ -36,7 +32,7 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
             reports.push(ProblemReport {
                 gateway,
                 problem,
-                reported_ms_ago: node.reported_ms_ago,
+                reported_ms_ago,
             });
         }
     }

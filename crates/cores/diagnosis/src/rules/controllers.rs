@@ -11,7 +11,7 @@ use crate::text::{duration, sentence};
 pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     match &facts.quorum {
         QuorumFacts::Unknown => {}
-        QuorumFacts::NoLeader(error) => findings.push(
+        QuorumFacts::NoLeader { error, gateway } => findings.push(
             Finding::new(
                 Failure,
                 NoQuorum,
@@ -23,7 +23,8 @@ pub(super) fn add(facts: &Facts, findings: &mut Vec<Finding>) {
             .symptom("Topics cannot be created or changed, and no leader can be elected.")
             .advice("Start the controllers that are down. A majority must run and reach each other. If most of their disks are \
                  lost, run strom cluster recover.")
-            .command("strom quorum status"),
+            .command("strom quorum status")
+            .since(gateway.without_quorum_ms),
         ),
         QuorumFacts::Active { voters, silent } => {
             let spare = (voters.saturating_sub(1) / 2).saturating_sub(silent.len());

@@ -1,13 +1,14 @@
 //! Incidents of clients whose requests fail or wait.
 
 use strom_proto::v1::client_problem::Kind;
-use strom_proto::v1::{ClientProblem, NodeProblem, NodeRun, node_problem};
+use strom_proto::v1::{ClientProblem, GatewayWithoutController, NodeProblem, NodeRun, node_problem};
 use strom_types::{ErrorCode, TopicPartition};
 
 use super::groups::reading;
 use super::{causes, healthy, status};
 use crate::{
-    Facts, FindingKind, MirrorFacts, OpenTransaction, PartitionFacts, Placement, Severity, Subject, diagnose,
+    Facts, FindingKind, MirrorFacts, OpenTransaction, PartitionFacts, Placement, QuorumFacts, Severity,
+    Subject, diagnose,
 };
 
 /// Brokers 0 and 1 have orders-0, and broker 0 leads it.
@@ -61,6 +62,25 @@ fn slow_disk(facts: &mut Facts, broker: usize) {
         kind: node_problem::Kind::SlowDisk.into(),
         ..NodeProblem::default()
     });
+}
+
+#[test]
+fn a_lost_quorum_has_an_age_and_names_the_clients_of_the_answering_gateway() {
+    let mut facts = with([failing(ErrorCode::NotLeaderOrFollower, 25)]);
+    let gateway = Box::new(GatewayWithoutController {
+        status: Some(status(&mut facts, 3).clone()),
+        without_quorum_ms: Some(40_000),
+    });
+    let error = "timed out".to_owned();
+    (facts.nodes, facts.quorum) = (Default::default(), QuorumFacts::NoLeader { error, gateway });
+    assert_eq!(
+        causes(&facts),
+        ["Failure: The controllers have lost their quorum"]
+    );
+    let finding = diagnose(&facts).remove(0);
+    assert_eq!(finding.age_ms, Some(40_000));
+    let suffering = "Client shop of User:app gets NOT_LEADER_OR_FOLLOWER";
+    assert!(finding.symptoms.concat().contains(suffering), "{finding:?}");
 }
 
 #[test]

@@ -299,7 +299,10 @@ fn a_gateway_has_one_finding_with_its_addresses() {
 #[test]
 fn a_lost_quorum_explains_missing_replicas_and_one_controller_may_restart() {
     let mut facts = without_replica_of_broker_1(true);
-    facts.quorum = QuorumFacts::NoLeader("timed out".to_owned());
+    facts.quorum = QuorumFacts::NoLeader {
+        error: "timed out".to_owned(),
+        gateway: Box::default(),
+    };
     assert_eq!(
         causes(&facts),
         ["Failure: The controllers have lost their quorum"]

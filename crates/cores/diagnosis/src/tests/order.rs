@@ -153,7 +153,10 @@ fn a_failure_of_the_whole_cluster_comes_before_newer_ones() {
     let mut facts = without_broker_1(State::Crashed, 3_600, true);
     report(&mut facts, 0, node_problem::Kind::FullDisk, Some(5));
     assert_eq!(kinds(&facts), [FullDisk, BrokerDown]);
-    facts.quorum = QuorumFacts::NoLeader("timed out".to_owned());
+    facts.quorum = QuorumFacts::NoLeader {
+        error: "timed out".to_owned(),
+        gateway: Box::default(),
+    };
     assert_eq!(kinds(&facts), [NoQuorum, FullDisk, BrokerDown]);
 }
 

@@ -412,7 +412,7 @@ fn pings_need_their_feature_level_and_are_rarer_in_a_large_cluster() {
         large.pings = 0;
         for _ in 0..20 {
             large.run(1, |_, _| QUICK);
-            assert!(!large.report().has_lost_quorum);
+            assert_eq!(large.report().without_quorum, None);
         }
         assert_eq!(large.pings, 20 * per_round);
     }

@@ -12,12 +12,14 @@ use strom_metadata::HEALTH_LEVEL;
 use strom_proto::v1;
 use strom_proto::v1::client_problem::{Kind, Setting};
 use strom_security::acl::{CLUSTER_NAME, Operation, ResourceType};
+use strom_settings::machine_name;
 use strom_types::ErrorCode;
 
 use super::call::unary;
 use super::concurrent::join_all;
 use super::{Call, Start};
 use crate::error_codes::kafka;
+use crate::gateway_state::GatewayState;
 
 /// A gateway with slow links can still report them. If its round trips take longer than this, it steps aside.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -44,11 +46,19 @@ async fn handle(call: Call, _: DescribeHealthRequest) -> DescribeHealthResponse 
         };
     }
     let (nodes, of_groups) = tokio::join!(
-        OptionFuture::from(sees_nodes.then(|| nodes(&call, &with_configs, sees_quotas, sees_transactions))),
+        OptionFuture::from(sees_nodes.then(|| nodes(&call, &with_configs))),
         OptionFuture::from(sees_groups.then(|| groups(&call))),
     );
+    let mut nodes = nodes.flatten();
+    let mut gateway = (sees_nodes && nodes.is_none()).then(|| without_controller(&call.gateway));
+    let described = nodes.iter_mut().flat_map(|reply| &mut reply.nodes);
+    let own = gateway.iter_mut().flat_map(|own| &mut own.status);
+    for status in described.flat_map(|node| &mut node.status).chain(own) {
+        hide_client_problems(&call, status, sees_quotas, sees_transactions);
+    }
     let report = v1::HealthReport {
-        nodes: nodes.flatten(),
+        nodes,
+        gateway,
         listener: call.connection.listener.name.clone(),
         ..of_groups.unwrap_or_default()
     };
@@ -58,12 +68,7 @@ async fn handle(call: Call, _: DescribeHealthRequest) -> DescribeHealthResponse 
     }
 }
 
-async fn nodes(
-    call: &Call,
-    with_configs: &[ResourceType],
-    sees_quotas: bool,
-    sees_transactions: bool,
-) -> Option<v1::DescribeNodesReply> {
+async fn nodes(call: &Call, with_configs: &[ResourceType]) -> Option<v1::DescribeNodesReply> {
     let reply = call.gateway.controller().call(
         ANSWER_MAX,
         RetrySafety::Idempotent,
@@ -71,6 +76,29 @@ async fn nodes(
         |mut stub, request| async move { stub.describe_nodes(request).await },
     );
     let mut reply = reply.await.ok()?;
+    let sees = |topic: &str| topic.is_empty() || call.may(Operation::Describe, ResourceType::Topic, topic);
+    reply.restore_losses.retain(|loss| sees(&loss.topic));
+    reply.events.retain(|event| may_see(call, with_configs, event));
+    Some(reply)
+}
+
+fn without_controller(gateway: &GatewayState) -> v1::GatewayWithoutController {
+    let without_quorum = gateway.controller().links().report().borrow().without_quorum;
+    v1::GatewayWithoutController {
+        status: Some(v1::NodeStatus {
+            machine: machine_name(),
+            ..gateway.client_problems().status(&gateway.clients().all())
+        }),
+        without_quorum_ms: without_quorum.and_then(|age| age.as_millis().try_into().ok()),
+    }
+}
+
+fn hide_client_problems(
+    call: &Call,
+    status: &mut v1::NodeStatus,
+    sees_quotas: bool,
+    sees_transactions: bool,
+) {
     let is_visible = |problem: &v1::ClientProblem| match problem.resource_type.parse() {
         Ok(resource @ (ResourceType::Topic | ResourceType::Group)) => {
             call.may(Operation::Describe, resource, &problem.resource)
@@ -81,18 +109,12 @@ async fn nodes(
         }
         _ => true,
     };
-    for status in reply.nodes.iter_mut().filter_map(|node| node.status.as_mut()) {
-        status.client_problems.retain(is_visible);
-        for problem in status.client_problems.iter_mut().filter(|_| !sees_quotas) {
-            problem
-                .setting
-                .take_if(|setting| matches!(setting, Setting::Quota(_)));
-        }
+    status.client_problems.retain(is_visible);
+    for problem in status.client_problems.iter_mut().filter(|_| !sees_quotas) {
+        problem
+            .setting
+            .take_if(|setting| matches!(setting, Setting::Quota(_)));
     }
-    let sees = |topic: &str| topic.is_empty() || call.may(Operation::Describe, ResourceType::Topic, topic);
-    reply.restore_losses.retain(|loss| sees(&loss.topic));
-    reply.events.retain(|event| may_see(call, with_configs, event));
-    Some(reply)
 }
 
 /// Needs the permission of the request that describes the same thing. The client may describe the cluster.

@@ -80,7 +80,7 @@ impl ClientProblemLog {
 }
 
 /// `None` if no client is connected.
-pub(crate) fn connection_usage(connections: &[Arc<ConnectionInfo>]) -> Option<ConnectionUsage> {
+pub(super) fn connection_usage(connections: &[Arc<ConnectionInfo>]) -> Option<ConnectionUsage> {
     let hosts = connections.iter().counts_by(|connection| connection.peer.ip());
     let (host, of_host) = hosts.into_iter().max_by_key(|(host, count)| (*count, *host))?;
     let mut clients = BTreeMap::new();

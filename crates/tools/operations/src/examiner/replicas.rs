@@ -36,6 +36,11 @@ pub(super) fn quorum(
     if answer.is_ok() && matches!(report, Ok(Some(report)) if report.nodes.is_none()) {
         gaps.push("the active controller did not report the status of the nodes in time".to_owned());
     }
+    let no_leader = |error| {
+        let gateway = report.iter().flatten().find_map(|report| report.gateway.clone());
+        let gateway = Box::new(gateway.unwrap_or_default());
+        QuorumFacts::NoLeader { error, gateway }
+    };
     match answer {
         Ok(state) if state.leader_id >= 0 => QuorumFacts::Active {
             voters: state.current_voters.len(),
@@ -44,11 +49,11 @@ pub(super) fn quorum(
                 .map(|id| (id, silent_ms(state, id)))
                 .collect(),
         },
-        Ok(_) => QuorumFacts::NoLeader("the quorum has no leader".to_owned()),
+        Ok(_) => no_leader("the quorum has no leader".to_owned()),
         Err(error) if error.is_denied() || matches!(error, KafkaError::Unsupported { .. }) => {
             QuorumFacts::Unknown
         }
-        Err(error) if reaches_no_controller => QuorumFacts::NoLeader(error.to_string()),
+        Err(error) if reaches_no_controller => no_leader(error.to_string()),
         Err(error) => {
             gaps.push(error.to_string());
             QuorumFacts::Unknown

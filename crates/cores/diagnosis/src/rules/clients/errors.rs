@@ -215,7 +215,7 @@ fn own_finding(facts: &Facts, shared: &SharedProblem<'_>, severity: Severity) ->
         Some((_, advice)) => advice.to_owned(),
         None => {
             finding.evidence.extend(route(facts, shared));
-            "No problem of a node explains this. Search the logs of the brokers and gateways in the evidence, and that of the client."
+            "No known problem of a node explains this. Search the logs of the brokers and gateways in the evidence, and that of the client."
                 .to_owned()
         }
     };

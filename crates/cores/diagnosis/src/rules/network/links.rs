@@ -217,7 +217,7 @@ impl<'a> Topology<'a> {
                 QuorumFacts::Active { silent, .. } => {
                     Some(controller.map_or(silent.is_empty(), |id| !silent.contains_key(&id)))
                 }
-                QuorumFacts::Unknown | QuorumFacts::NoLeader(_) => None,
+                QuorumFacts::Unknown | QuorumFacts::NoLeader { .. } => None,
             };
             self.nodes.entry(label.clone()).or_insert_with(|| Node {
                 label,

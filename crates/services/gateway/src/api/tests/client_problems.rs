@@ -17,12 +17,12 @@ use super::cluster::{Cluster, connection};
 use super::fetch::from;
 use super::sockets::{Client, listen};
 use crate::net::PendingRequest;
-use crate::status_reports::client_status;
 
 async fn status_with(cluster: &Cluster, kind: Kind) -> (ClientProblem, NodeStatus) {
     let recorded = async {
         loop {
-            let status = client_status(&cluster.gateway);
+            let connections = cluster.gateway.clients().all();
+            let status = cluster.gateway.client_problems().status(&connections);
             if let Some(problem) = status.client_problems.iter().find(|one| one.kind() == kind) {
                 return (problem.clone(), status.clone());
             }
