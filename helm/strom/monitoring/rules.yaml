@@ -11,7 +11,7 @@ groups:
           finding: broker-down, controller-down, gateway-down
           manual: docs/operating/monitoring.md#scraping
           summary: "{{ $labels.instance }} does not respond to scrapes."
-          description: "The process is down, or Prometheus cannot reach its admin port."
+          description: "It is down, or Prometheus cannot reach its admin port. Run `strom cluster doctor --admin {{ $labels.instance }}`."
 
       # Controllers
       - alert: StromWithoutController
@@ -359,7 +359,7 @@ groups:
           summary: "Share group {{ $labels.consumergroup }} cannot write to its dead-letter topic."
           description: "strom group describe shows the reason. A partition stops when too many of its records wait."
       - alert: StromCertificateExpires
-        expr: strom_tls_certificate_expiry_timestamp_seconds{job="strom"} - time() < 14 * 86400
+        expr: strom_tls_certificate_expiry_timestamp_seconds{job="strom"} - time() < 21 * 86400
         labels: { severity: warning }
         annotations:
           manual: docs/operating/findings.md#expiring-certificate

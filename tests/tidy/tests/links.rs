@@ -140,29 +140,8 @@ fn each_alert_and_each_finding_has_a_section_in_the_manual() {
     }
 }
 
-#[test]
-fn each_critical_alert_names_kinds_of_findings() {
-    let rules = fs::read_to_string(root().join("deploy/monitoring/rules.yaml")).expect("a text file");
-    let critical = rules
-        .split("- alert: ")
-        .filter(|alert| alert.contains("severity: critical"));
-    let (critical, kinds) = (Vec::from_iter(critical), finding_kinds());
-    assert!(critical.len() > 10);
-    for alert in critical {
-        let named = alert
-            .lines()
-            .find_map(|line| line.trim().strip_prefix("finding: "));
-        for kind in named.unwrap_or_default().split(", ") {
-            assert!(
-                kinds.contains(&kind.replace('-', "")),
-                "no kind \"{kind}\" for {alert}"
-            );
-        }
-    }
-}
-
 /// In lower case, without hyphens.
-fn finding_kinds() -> Vec<String> {
+pub(crate) fn finding_kinds() -> Vec<String> {
     let source =
         fs::read_to_string(root().join("crates/cores/diagnosis/src/finding.rs")).expect("a text file");
     let kinds = source

@@ -1,5 +1,6 @@
 //! Checks the rules of CONTRIBUTING.md that a program can check.
 
+mod alerts;
 mod deletions;
 mod layers;
 mod libraries;
