@@ -11,7 +11,9 @@ groups:
           finding: broker-down, controller-down, gateway-down
           manual: docs/operating/monitoring.md#scraping
           summary: "{{ $labels.instance }} does not respond to scrapes."
-          description: "It is down, or Prometheus cannot reach its admin port. Run `strom cluster doctor --admin {{ $labels.instance }}`."
+          description: >-
+            The process is down, or Prometheus cannot reach its admin port. Check that port with
+            `strom cluster doctor --admin HOST:PORT`. On Kubernetes, run `kubectl describe pod {{ $labels.instance }}`.
 
       # Controllers
       - alert: StromWithoutController

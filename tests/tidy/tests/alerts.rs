@@ -12,7 +12,7 @@ const RULES: &str = "deploy/monitoring/rules.yaml";
 const LIMITS: &[(&str, &str, &str, &str)] = &[
     ("StromBackupDamaged", "[150m]", "services/broker-backups/src/backup/cleanup.rs", "from_secs(150 * 60)"),
     ("StromCertificateExpires", "< 21 * 86400", "cores/diagnosis/src/rules/services.rs", "= 21 * 86_400_000;"),
-    ("StromDiskFillsSoon", "4 * 3600)", "cores/history/src/disk_trend.rs", "from_secs(4 * 3_600)"),
+    ("StromDiskFillsSoon", ", 4 * 3600)", "cores/history/src/disk_trend.rs", "from_secs(4 * 3_600)"),
     ("StromDiskNearlyFull", "< 0.15\n", "cores/diagnosis/src/facts.rs", "free / 15 < total / 100"),
     ("StromFsyncSlow", "> 0.25\n", "services/broker/src/tasks/status_reports.rs", "from_millis(250)"),
     ("StromMirrorBehind", "> 300\n", "cores/diagnosis/src/rules/mirrors.rs", "= 300_000;"),
