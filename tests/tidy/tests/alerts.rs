@@ -1,9 +1,7 @@
-//! An alert and its finding agree, so that the operator who gets the alert sees the finding.
-
-use std::fs;
+//! Critical alerts name their findings, and alerts use the same limits as their findings.
 
 use crate::links::finding_kinds;
-use crate::sources::root;
+use crate::sources::read;
 
 const RULES: &str = "deploy/monitoring/rules.yaml";
 
@@ -18,10 +16,6 @@ const LIMITS: &[(&str, &str, &str, &str)] = &[
     ("StromMirrorBehind", "> 300\n", "cores/diagnosis/src/rules/mirrors.rs", "= 300_000;"),
     ("StromRestorePointOld", "> 120 +", "cores/diagnosis/src/rules/services.rs", "= 120_000;"),
 ];
-
-fn read(path: &str) -> String {
-    fs::read_to_string(root().join(path)).expect("a text file")
-}
 
 #[test]
 fn each_critical_alert_names_kinds_of_findings() {
@@ -51,12 +45,12 @@ fn the_limit_of_an_alert_and_of_its_finding_change_together() {
         let alert = rules.split("- alert: ").find(|alert| alert.starts_with(name));
         assert!(
             alert.is_some_and(|alert| alert.contains(of_alert)),
-            "{name} has another limit than {file}"
+            "the limit of {name} has changed; check {file}"
         );
         let source = read(&format!("crates/{file}"));
         assert!(
             source.contains(name) && source.contains(of_finding),
-            "{file} has another limit than {name}"
+            "the limit in {file} has changed; check {name}"
         );
     }
 }

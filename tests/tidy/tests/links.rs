@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::sources::{files, project_files, root};
+use crate::sources::{files, project_files, read, root};
 
 /// Words that begin like this are paths in the repository.
 const FOLDERS: &[&str] = &["crates/", "docs/", "helm/strom", "proto/", "scripts/", "tests/"];
@@ -127,7 +127,6 @@ fn broken_links_are_found_in_documents_and_messages() {
 
 #[test]
 fn each_alert_and_each_finding_has_a_section_in_the_manual() {
-    let read = |path: &str| fs::read_to_string(root().join(path)).expect("a text file");
     let rules = read("deploy/monitoring/rules.yaml");
     assert_eq!(
         rules.matches("- alert:").count(),
@@ -142,8 +141,7 @@ fn each_alert_and_each_finding_has_a_section_in_the_manual() {
 
 /// In lower case, without hyphens.
 pub(crate) fn finding_kinds() -> Vec<String> {
-    let source =
-        fs::read_to_string(root().join("crates/cores/diagnosis/src/finding.rs")).expect("a text file");
+    let source = read("crates/cores/diagnosis/src/finding.rs");
     let kinds = source
         .lines()
         .skip_while(|line| !line.contains("enum FindingKind"))

@@ -19,6 +19,11 @@ pub(crate) fn root() -> &'static Path {
     above.nth(2).expect("tests/tidy is in the repository")
 }
 
+/// `path` is relative to the root of the repository.
+pub(crate) fn read(path: &str) -> String {
+    fs::read_to_string(root().join(path)).expect("a text file")
+}
+
 /// Every file below a folder of the repository, without hidden folders and those that programs generate.
 pub(crate) fn files(folder: impl AsRef<Path>) -> Vec<PathBuf> {
     let mut found = Vec::new();
