@@ -16,7 +16,7 @@ use strom_proto::v1::client_problem::{Kind, Setting};
 use strom_security::acl::{Operation, ResourceType};
 use strom_security::authorizer::Authorizer;
 use strom_security::quota::QuotaKey;
-use strom_settings::SecurityProtocol;
+use strom_settings::{SecurityProtocol, machine_name};
 use strom_tasks::Clock;
 use strom_telemetry::PastTraces;
 use tokio::sync::Semaphore;
@@ -49,6 +49,7 @@ const FILE_SENDS_MAX: usize = 16;
 
 pub(crate) struct GatewayState {
     config: GatewayConfig,
+    machine: String,
     clock: Clock,
     metadata: MetadataCache,
     controller: ControllerClient,
@@ -138,6 +139,7 @@ impl GatewayState {
             client_problems: ClientProblemLog::new(parts.clock.clone(), parts.metadata.clone()),
             authorizer: parts.authorizer,
             config: parts.config,
+            machine: machine_name(),
             clock: parts.clock,
             metadata: parts.metadata,
             controller: parts.controller,
@@ -161,6 +163,10 @@ impl GatewayState {
 
     pub(crate) fn config(&self) -> &GatewayConfig {
         &self.config
+    }
+
+    pub(crate) fn machine(&self) -> &str {
+        &self.machine
     }
 
     pub(crate) fn listener_tls(&self, listener: &str) -> Option<Arc<ListenerTls>> {

@@ -12,7 +12,6 @@ use strom_metadata::HEALTH_LEVEL;
 use strom_proto::v1;
 use strom_proto::v1::client_problem::{Kind, Setting};
 use strom_security::acl::{CLUSTER_NAME, Operation, ResourceType};
-use strom_settings::machine_name;
 use strom_types::ErrorCode;
 
 use super::call::unary;
@@ -86,7 +85,7 @@ fn without_controller(gateway: &GatewayState) -> v1::GatewayWithoutController {
     let without_quorum = gateway.controller().links().report().borrow().without_quorum;
     v1::GatewayWithoutController {
         status: Some(v1::NodeStatus {
-            machine: machine_name(),
+            machine: gateway.machine().to_owned(),
             ..gateway.client_problems().status(&gateway.clients().all())
         }),
         without_quorum_ms: without_quorum.and_then(|age| age.as_millis().try_into().ok()),
