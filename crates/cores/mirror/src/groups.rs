@@ -44,7 +44,7 @@ pub enum GroupMode {
 
 /// A group in this cluster.
 #[derive(Clone, Debug)]
-pub struct GroupHere<K> {
+pub struct GroupAtTarget<K> {
     pub side: GroupSide,
     pub has_members: bool,
     /// A member can stop without leaving, so only this shows that one runs.
@@ -71,7 +71,7 @@ pub struct GroupAtSource<K> {
 pub struct GroupFacts<K> {
     pub mode: GroupMode,
     pub scope: GroupScope,
-    pub here: GroupHere<K>,
+    pub here: GroupAtTarget<K>,
     pub source: GroupAtSource<K>,
 }
 
@@ -249,7 +249,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     }
 
     /// Whether the group has run at the source, and no member here has shown up since.
-    fn is_overtaken(&self, here: &GroupHere<K>) -> bool {
+    fn is_overtaken(&self, here: &GroupAtTarget<K>) -> bool {
         self.overtaken_at
             .is_some_and(|at| here.last_heartbeat <= Some(at))
     }
@@ -272,7 +272,12 @@ impl<K: Ord + Clone> GroupTracker<K> {
 
     /// Whether the group has run at the source between two observations. A larger offset there does not prove that,
     /// because the group may have been reset here. Only a mirror that forwards writes would have sent such a reset.
-    fn has_read_on(&self, mode: GroupMode, here: &GroupHere<K>, source: &BTreeMap<K, SourceCommit>) -> bool {
+    fn has_read_on(
+        &self,
+        mode: GroupMode,
+        here: &GroupAtTarget<K>,
+        source: &BTreeMap<K, SourceCommit>,
+    ) -> bool {
         // Otherwise the group has run here only with other topics, for example in a trial before the mirror existed.
         let has_moved = source
             .iter()

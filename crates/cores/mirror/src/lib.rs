@@ -20,7 +20,7 @@ pub use copy::{
     SourceExtent, SourceLeader, SourceOffsets, SourceRecords, TombstoneRetention, WriteRoute,
 };
 pub use groups::{
-    CopyDependency, CopyProgress, DeliveredRange, GroupAtSource, GroupFacts, GroupHere, GroupMode,
+    CopyDependency, CopyProgress, DeliveredRange, GroupAtSource, GroupAtTarget, GroupFacts, GroupMode,
     GroupScope, GroupStep, GroupTopics, GroupTracker, GroupWait, GroupWriter, OffsetCopy, PartitionRole,
     ShareStart, SourceCommit, SourceEnds, TopicRole,
 };

@@ -19,7 +19,7 @@ pub(crate) const REQUESTS_MAX: usize = 32;
 /// Maximum number of sections in memory, which takes about 200 MB. Busy compacted partitions have thousands each.
 const SECTIONS_MAX: usize = 1_000_000;
 
-/// Where the records of partitions are that no segment has.
+/// Finds the records of partitions that are not in a segment yet.
 pub struct PartitionLogs {
     pub(crate) backup: Backup,
     pub(crate) point: RestorePoint,

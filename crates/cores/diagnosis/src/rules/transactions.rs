@@ -114,7 +114,7 @@ pub(super) fn is_at_stable_offset(facts: &Facts, partition: &PartitionProgress) 
     };
     let waits_at = |position| waits_at_stable_offset(position, stable, partition.end);
     match (partition.committed, partition.expired_ms.and(partition.start)) {
-        // Deletions have passed it before its first commit, so its stall is older than the records that are left.
+        // The group has no commit, and its first records are deleted. Its wait includes them, so use the age of the log start.
         (None, Some(start)) => waits_at(start.min(stable)) && partition.start_age_ms >= Some(STALL_MS_MIN),
         (committed, _) => waits_at(committed.unwrap_or(stable)),
     }

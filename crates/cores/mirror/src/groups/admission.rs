@@ -6,7 +6,7 @@ use strom_types::{GroupSide, Mono, quantity};
 use thiserror::Error;
 
 use super::{
-    GroupFacts, GroupHere, GroupMode, GroupScope, GroupTopics, GroupTracker, PartitionRole, Presence,
+    GroupAtTarget, GroupFacts, GroupMode, GroupScope, GroupTopics, GroupTracker, PartitionRole, Presence,
     TopicRole,
 };
 
@@ -81,7 +81,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     pub fn admit_without_source(
         &self,
         mode: GroupMode,
-        here: &GroupHere<K>,
+        here: &GroupAtTarget<K>,
         topics: GroupTopics,
         reason: String,
     ) -> Result<(), GroupWait> {

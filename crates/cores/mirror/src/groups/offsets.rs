@@ -6,7 +6,7 @@ use std::time::Duration;
 use strom_types::{GroupSide, Mono, Offset};
 
 use super::delivered_range::within;
-use super::{DeliveredRange, GroupFacts, GroupHere, GroupMode, GroupTracker, SourceCommit};
+use super::{DeliveredRange, GroupAtTarget, GroupFacts, GroupMode, GroupTracker, SourceCommit};
 
 /// Copies are written again after this time, or they would expire here.
 const REFRESH_AFTER: Duration = Duration::from_secs(6 * 3_600);
@@ -43,7 +43,7 @@ impl<K: Ord + Clone> OffsetCopy<K> {
     }
 }
 
-impl<K: Ord> GroupHere<K> {
+impl<K: Ord> GroupAtTarget<K> {
     /// Whether the group could continue in a partition that begins at `start`. Otherwise `auto.offset.reset` would
     /// apply, which may skip all records. So the source's offset is then copied without waiting for the group's output.
     pub fn has_valid_offset(&self, key: &K, start: Option<Offset>) -> bool {
@@ -156,7 +156,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     }
 
     /// The partitions whose ends [`unsent`](Self::unsent) needs.
-    pub fn changed(&self, here: &GroupHere<K>) -> Vec<K> {
+    pub fn changed(&self, here: &GroupAtTarget<K>) -> Vec<K> {
         let offsets = here.offsets.iter().filter(|_| here.side == GroupSide::Here);
         let changed = offsets.filter(|(key, offset)| self.sent.get(*key) != Some(*offset));
         changed.map(|(key, _)| key.clone()).collect()
@@ -164,7 +164,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
 
     /// The offsets that the source may lack. None of them lies after the end of the records that both clusters are known
     /// to have, where a consumer would lose its position. Such an offset follows the end until it is reached.
-    pub fn unsent(&self, here: &GroupHere<K>, ends: &BTreeMap<K, Offset>) -> BTreeMap<K, Offset> {
+    pub fn unsent(&self, here: &GroupAtTarget<K>, ends: &BTreeMap<K, Offset>) -> BTreeMap<K, Offset> {
         let unsent = self.changed(here).into_iter().filter_map(|key| {
             let (offset, sent) = (*here.offsets.get(&key)?, self.sent.get(&key).copied());
             let wanted = offset.min(*ends.get(&key)?);
@@ -178,7 +178,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     /// back, so that the source's offsets are the newer ones.
     pub fn reverse_commits(
         &self,
-        here: &GroupHere<K>,
+        here: &GroupAtTarget<K>,
         unsent: &BTreeMap<K, Offset>,
         source: &BTreeMap<K, SourceCommit>,
     ) -> Option<BTreeMap<K, Offset>> {
@@ -205,7 +205,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     /// Call this when `commits` have succeeded. `source` are the source's offsets before them.
     pub fn record_sent(
         &mut self,
-        here: &GroupHere<K>,
+        here: &GroupAtTarget<K>,
         unsent: &BTreeMap<K, Offset>,
         commits: BTreeMap<K, Offset>,
         source: &BTreeMap<K, SourceCommit>,

@@ -5,7 +5,7 @@
 
 use strom_types::{ErrorCode, GroupSide};
 
-use super::{GroupFacts, GroupHere, GroupStep, GroupTracker, NO_OFFSET, Presence, TopicRole};
+use super::{GroupAtTarget, GroupFacts, GroupStep, GroupTracker, NO_OFFSET, Presence, TopicRole};
 
 impl<K: Ord> GroupFacts<K> {
     /// Checks an anonymous commit. `step` is the outcome of these facts.
@@ -35,7 +35,7 @@ impl<K: Ord + Clone> GroupTracker<K> {
     }
 
     /// Whether no run at the source is known that followed the last one here.
-    pub fn has_run_here_last(&self, here: &GroupHere<K>) -> bool {
+    pub fn has_run_here_last(&self, here: &GroupAtTarget<K>) -> bool {
         here.side == GroupSide::Here && self.overtaken_at.is_none()
     }
 

@@ -29,7 +29,7 @@ fn group(mode: GroupMode, side: GroupSide, here: Option<Offset>, source: Offset)
     GroupFacts {
         mode,
         scope: topics(None, Some(Following), Following).scope(0, false),
-        here: GroupHere {
+        here: GroupAtTarget {
             side,
             has_members: false,
             last_heartbeat: None,
@@ -386,7 +386,7 @@ fn a_partition_that_only_the_source_reads_keeps_its_offset_there() {
 fn a_silent_source_does_not_end_a_run_there() {
     for mode in [Forwarding, Standby] {
         let (mut tracker, mut facts) = (Tracker::default(), running(Some(40), 40, 0));
-        let admits = |tracker: &Tracker, here: &GroupHere<u8>| {
+        let admits = |tracker: &Tracker, here: &GroupAtTarget<u8>| {
             let topics = topics(Some(Following), None, Following);
             tracker
                 .admit_without_source(mode, here, topics, String::new())

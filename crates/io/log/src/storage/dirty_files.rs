@@ -15,10 +15,10 @@ use super::sync_outcome::SyncOutcome;
 use crate::error::is_out_of_handles;
 
 /// Up to this many files and directories are synced one by one.
-const FEW: usize = 64;
+const SEPARATE_SYNCS_MAX: usize = 64;
 /// If a sync of the whole file system is not enough, files stay open until each is synced. Once there are this many,
 /// they are synced at once.
-const MANY: usize = 512;
+const OPEN_FILES_MAX: usize = 512;
 
 /// An open file. Each change to it is [recorded](DirtyFiles::record) once it is done.
 #[derive(Debug)]
@@ -119,7 +119,11 @@ impl DirtyFiles {
     }
 
     fn limit(&self) -> usize {
-        if self.must_sync_each { usize::MAX } else { FEW }
+        if self.must_sync_each {
+            usize::MAX
+        } else {
+            SEPARATE_SYNCS_MAX
+        }
     }
 
     /// Called if the previous process has left nothing unsynced.
@@ -143,7 +147,7 @@ impl DirtyFiles {
 
     /// If each file has to be synced, does so once there are many. The next sync reports an error.
     fn make_room(&self) {
-        if self.must_sync_each && self.unsynced.lock().len() >= MANY {
+        if self.must_sync_each && self.unsynced.lock().len() >= OPEN_FILES_MAX {
             let _ = self.sync_recorded(None::<fn() -> io::Result<()>>);
         }
     }
@@ -255,10 +259,14 @@ mod tests {
     #[test]
     fn few_changes_are_synced_one_by_one_and_many_together() {
         let dir = tempfile::tempdir().unwrap();
-        let files = files(dir.path(), FEW + 1);
+        let files = files(dir.path(), SEPARATE_SYNCS_MAX + 1);
         let changes = changes(false);
         assert!(whole(&changes), "earlier changes are unknown");
-        for file in files.iter().take(FEW).chain(&files[..FEW]) {
+        for file in files
+            .iter()
+            .take(SEPARATE_SYNCS_MAX)
+            .chain(&files[..SEPARATE_SYNCS_MAX])
+        {
             changes.record(file);
         }
         assert!(!whole(&changes), "each file counts once");
@@ -297,7 +305,7 @@ mod tests {
     #[test]
     fn a_directory_that_cannot_be_opened_needs_a_sync_of_everything() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, changes) = (files(dir.path(), MANY + 1), changes(true));
+        let (files, changes) = (files(dir.path(), OPEN_FILES_MAX + 1), changes(true));
         changes.begin_synced();
         changes.record_dir(dir.path());
         assert!(!whole(&changes));

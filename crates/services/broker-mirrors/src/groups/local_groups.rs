@@ -7,12 +7,12 @@ use strom_broker_core::groups::Coordinators;
 use strom_groups::{Coordinator, GroupFilter};
 use strom_kafka_client::TopicPartition;
 use strom_kafka_client::consume::offsets::Offsets;
-use strom_mirror::GroupHere;
+use strom_mirror::GroupAtTarget;
 use strom_types::{ErrorCode, TopicIdPartition};
 
 #[derive(Debug)]
 pub(super) struct LocalGroup {
-    pub(super) here: GroupHere<TopicPartition>,
+    pub(super) here: GroupAtTarget<TopicPartition>,
     pub(super) is_share: bool,
     /// Numbers of records that a share group has finished after its start offsets.
     pub(super) finished: BTreeMap<TopicPartition, i64>,
@@ -87,7 +87,7 @@ impl LocalGroup {
         let committed = core.fetch_all_offsets(group, false).into_iter();
         let committed = committed.map(|one| (key(one.topic, one.partition), one.offset));
         let offsets: Offsets = started.chain(committed).collect();
-        let here = GroupHere {
+        let here = GroupAtTarget {
             side: core.side(group),
             has_members: core.has_members(group),
             last_heartbeat: core.last_heartbeat(group),

@@ -9,7 +9,7 @@ use strom_kafka_client::admin::groups::SHARE;
 use strom_kafka_client::admin::share_groups::store_offsets;
 use strom_kafka_client::consume::offsets::Offsets;
 use strom_kafka_client::{Client, KafkaError, TopicPartition};
-use strom_mirror::GroupHere;
+use strom_mirror::GroupAtTarget;
 use strom_types::{ErrorCode, GroupSide, Mono, quantity};
 use tokio::time::sleep;
 
@@ -49,7 +49,7 @@ impl GroupCopier {
         }
     }
 
-    /// Groups whose offsets the source has cause no request. All other groups share the request for the source's ends.
+    /// Skips a group if the source already has its offsets. The other groups share one request for the source's end offsets.
     async fn commit_all(&self, client: &Client, failures: &mut Failures) {
         let (coordinators, roles) = (self.broker.coordinators(), self.roles());
         let mut names = LocalGroup::names(coordinators).await;
@@ -140,7 +140,7 @@ impl GroupCopier {
 }
 
 /// The group with only those offsets that have a meaning at the source.
-fn copied_back(roles: &TopicRoles<'_>, group: &LocalGroup) -> GroupHere<TopicPartition> {
+fn copied_back(roles: &TopicRoles<'_>, group: &LocalGroup) -> GroupAtTarget<TopicPartition> {
     let mut here = group.here.clone();
     here.offsets
         .retain(|key, _| roles.of_partition(key).shares_offsets());

@@ -21,7 +21,7 @@ use crate::listener_settings::ListenerSettings;
 
 pub(super) const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// How long a listener waits for its keys before it opens.
-const FIRST_MAX: Duration = Duration::from_secs(30);
+const FIRST_KEYS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Minimum time between two refreshes that tokens with unknown keys cause.
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
@@ -74,7 +74,7 @@ impl TokenKeys {
     }
 
     pub(super) async fn fetch_first(&self) -> Result<(), SaslError> {
-        let end = Instant::now() + FIRST_MAX;
+        let end = Instant::now() + FIRST_KEYS_TIMEOUT;
         let mut pause = self.first_pause;
         loop {
             let Err(problem) = self.fetch().await else {

@@ -184,7 +184,7 @@ impl<'a> Parser<'a> {
         kinds
     }
 
-    /// Equal for equal values. Those of inner values are kept, or nested branches would be hashed once for each level.
+    /// Returns a hash of the value. It is cached, so that a nested value is not hashed again for each level above it.
     fn digest(&mut self, json: &ExactJson) -> u64 {
         if let Some(digest) = self.digests.get(&ptr::from_ref(json)) {
             return *digest;

@@ -10,7 +10,7 @@ use crate::error::LogError;
 use crate::storage::StorageFile;
 
 /// Up to this many are synced one by one. A sync of all changes also waits for what other threads have written.
-const FEW: usize = 16;
+const SEPARATE_SYNCS_MAX: usize = 16;
 
 #[derive(Default)]
 pub(crate) struct SyncSet {
@@ -37,7 +37,7 @@ impl SyncSet {
 
     /// Syncs the set. The caller must not hold any log's lock. An error fails the directory.
     pub(crate) fn sync(self, dir: &DirShared) -> Result<(), LogError> {
-        if self.everything || self.files.len() + self.dirs.len() > FEW {
+        if self.everything || self.files.len() + self.dirs.len() > SEPARATE_SYNCS_MAX {
             return dir.sync_all();
         }
         let synced = self.files.iter().try_for_each(|file| file.sync_data());

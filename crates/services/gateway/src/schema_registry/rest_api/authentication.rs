@@ -17,7 +17,7 @@ use crate::login::Sasl;
 use crate::net::ConnectionInfo;
 
 /// Checking a password takes milliseconds, so a connection keeps the result for this long.
-const LOGIN_MAX: Duration = Duration::from_secs(60);
+const LOGIN_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The logins of one connection. Behind a proxy, each request can come from another user.
 pub(super) struct Authentication {
@@ -97,7 +97,7 @@ impl Authentication {
             Ok((principal, credential_expires)) => {
                 let longest = WallMs(
                     now.0
-                        .saturating_add(i64::try_from(LOGIN_MAX.as_millis()).unwrap_or(0)),
+                        .saturating_add(i64::try_from(LOGIN_LIFETIME.as_millis()).unwrap_or(0)),
                 );
                 Ok(HeaderLogin {
                     header: header.clone(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time for the login, starting when the connection is open.
-const LOGIN_MAX: Duration = Duration::from_secs(30);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 const PARTIAL_FRAME_BYTES_PER_SECOND: u64 = 1024;
 /// How often the progress of an incomplete frame is checked.
 const PARTIAL_FRAME_CHECK: Duration = Duration::from_secs(1);
@@ -46,12 +46,12 @@ impl ConnectionTimeouts {
         };
         match is_logged_in {
             true => due,
-            false => due.min(self.opened + LOGIN_MAX),
+            false => due.min(self.opened + LOGIN_TIMEOUT),
         }
     }
 
     pub(super) fn is_login_overdue(&self, now: Instant) -> bool {
-        now >= self.opened + LOGIN_MAX
+        now >= self.opened + LOGIN_TIMEOUT
     }
 
     pub(super) fn is_idle(&self, now: Instant, idle_max: Duration) -> bool {
@@ -124,9 +124,9 @@ mod tests {
         let begun = Instant::now();
         let timeouts = ConnectionTimeouts::new(begun);
         assert_eq!(timeouts.next_check(true, IDLE), begun + IDLE);
-        assert_eq!(timeouts.next_check(false, IDLE), begun + LOGIN_MAX);
-        assert!(!timeouts.is_login_overdue(begun + LOGIN_MAX - SECOND));
-        assert!(timeouts.is_login_overdue(begun + LOGIN_MAX));
+        assert_eq!(timeouts.next_check(false, IDLE), begun + LOGIN_TIMEOUT);
+        assert!(!timeouts.is_login_overdue(begun + LOGIN_TIMEOUT - SECOND));
+        assert!(timeouts.is_login_overdue(begun + LOGIN_TIMEOUT));
     }
 
     #[test]
