@@ -13,7 +13,8 @@ groups:
           summary: "{{ $labels.instance }} does not respond to scrapes."
           description: >-
             The process is down, or Prometheus cannot reach its admin port. Check that port with
-            `strom cluster doctor --admin HOST:PORT`. On Kubernetes, run `kubectl describe pod {{ $labels.instance }}`.
+            `strom cluster doctor --admin HOST:PORT`. On Kubernetes, run
+            `kubectl describe pod {{ $labels.instance }} --namespace {{ $labels.namespace }}`.
 
       # Controllers
       - alert: StromWithoutController
