@@ -88,7 +88,7 @@ class Backup:
     def moments(self, rng: random.Random, count: int, first: int) -> list[str]:
         """Random times since `first` that can be restored, and the newest one."""
         times = self.show("list")
-        last = milliseconds(times["last"])
+        first, last = max(first, milliseconds(times["first"])), milliseconds(times["last"])
         gaps = [(milliseconds(gap["from"]), milliseconds(gap["until"])) for gap in times["gaps"]]
         found = [times["last"]]
         while len(found) < count:
