@@ -10,6 +10,7 @@ import pathlib
 import shutil
 import tarfile
 import tempfile
+import time
 
 from checks import equal, expect, wait_for
 from confluent_kafka import KafkaException
@@ -75,8 +76,18 @@ def has_all_leaders(stored):
     topics = stored.admin.list_topics(timeout=SECONDS).topics
     try:
         return [stored.latest(name, partition=p) for name, topic in topics.items() if not name.startswith("__") for p in topic.partitions]
-    except KafkaException:
+    except (KafkaException, TimeoutError):
         return None
+
+
+def run(results, name, check, *arguments):
+    """Puts an error on the line of its check, because ../run prints no other lines."""
+    began = time.monotonic()
+    try:
+        check(*arguments)
+        results.add("ok", name, time.monotonic() - began)
+    except Exception as error:  # noqa: BLE001 the remaining checks may show the cause
+        results.add("FAIL", name, time.monotonic() - began, f"{error!r} {getattr(error, 'stderr', None) or ''}")
 
 
 def check_server(archive, server, starts, checks, results):
@@ -86,7 +97,7 @@ def check_server(archive, server, starts, checks, results):
             stored = Contents(archive.binary, server.bootstrap, archive.registry, added)
             wait_for("the leaders", lambda: has_all_leaders(stored), 2 * SECONDS)
             for check in checks:
-                results.run(f"{archive.name}: {start}: {check.__name__}", check, stored)
+                run(results, f"{archive.name}: {start}: {check.__name__}", check, stored)
             stored.close()
             server.stop()
         found = processes.faults(server.logs())
@@ -101,9 +112,10 @@ def check_archive(archive, results):
     if archive.has_backup:
         # This comes first, because the original adds restore points of the current version.
         of_backup = [check for check in checks if check not in NOT_IN_BACKUP.get(archive.release, ())]
-        results.run(f"{archive.name}: the restore", check_server, archive, archive.restored(), ["restored"], of_backup, results)
+        run(results, f"{archive.name}: the restore", check_server, archive, archive.restored(), ["restored"], of_backup, results)
         checks = [*checks, archive.restores_a_deleted_topic]
-    results.run(f"{archive.name}: both starts", check_server, archive, archive.original(), ["first start", "second start"], checks, results)
+    starts = ["first start", "second start"]
+    run(results, f"{archive.name}: both starts", check_server, archive, archive.original(), starts, checks, results)
 
 
 def main():

@@ -92,7 +92,8 @@ class Contents(Target):
 
     def ask_registry(self, path, body=None):
         """Returns the reply, or the status of a refusal."""
-        request = urllib.request.Request(f"http://{self.registry}{path}", body and json.dumps(body).encode(), {"Content-Type": "application/json"})
+        data = body and json.dumps(body).encode()
+        request = urllib.request.Request(f"http://{self.registry}{path}", data, {"Content-Type": "application/json"})
 
         def reply():
             try:
@@ -176,7 +177,9 @@ def has_offsets_of_the_consumer_protocol(stored):
 def has_acls_users_and_quotas(stored):
     everything = AclBindingFilter(ResourceType.ANY, None, ResourcePatternType.ANY, None, None, AclOperation.ANY, AclPermissionType.ANY)
     acls = stored.admin.describe_acls(everything).result(SECONDS)
-    found = [(a.restype.name, a.name, a.resource_pattern_type.name, a.principal, a.host, a.operation.name, a.permission_type.name) for a in acls]
+    found = [
+        (a.restype.name, a.name, a.resource_pattern_type.name, a.principal, a.host, a.operation.name, a.permission_type.name) for a in acls
+    ]
     equal(sorted(found), [("GROUP", "more-", "PREFIXED", "User:bob", "10.0.0.7", "READ", "DENY"),
                           ("TOPIC", TRANSFERS, "LITERAL", "User:alice", "*", "READ", "ALLOW")], "the ACLs")
     credentials = stored.admin.describe_user_scram_credentials(["alice"])["alice"].result(SECONDS).scram_credential_infos
