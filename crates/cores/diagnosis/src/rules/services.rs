@@ -21,7 +21,7 @@ use crate::text::{duration, listed, sentence};
 /// As in the alert StromCertificateExpires.
 pub const CERTIFICATE_MS_MIN: i64 = 21 * 86_400_000;
 /// A restart of a broker prevents restore points for a shorter time. The alert StromRestorePointOld has the same limit.
-/// The alert adds one interval. Without a known obstacle, the finding adds it too, but ends at [`INTERVALS_MAX`] intervals.
+/// The alert adds one interval. Without a known obstacle, the finding adds it too, unless the doctor already fails.
 const RESTORE_POINT_MS_MAX: u64 = 120_000;
 /// Restore points may be late by this many intervals before they fail the doctor.
 const INTERVALS_MAX: u64 = 10;
