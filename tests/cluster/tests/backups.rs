@@ -30,6 +30,7 @@ fn url(store: &TempDir) -> String {
 }
 
 const DAMAGED: &str = "the last restore point is missing or damaged";
+const INCOMPLETE: &str = "a restore is incomplete";
 const BROKEN: &str = "a restore point cannot be restored completely";
 
 /// Allows the warnings of the test that damages restore points. They come

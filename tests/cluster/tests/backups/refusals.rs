@@ -17,13 +17,12 @@ use tempfile::TempDir;
 
 use super::history::first_committed_value;
 use super::{
-    BROKEN, DAMAGED, RESTORED_ID, builder, files, logged, next_restore_point, open_transaction,
+    BROKEN, DAMAGED, INCOMPLETE, RESTORED_ID, builder, files, logged, next_restore_point, open_transaction,
     restore_point_with, single, transactional_producer, url,
 };
 
 const POLICY_VIOLATION: i16 = 44;
 const INVALID_CONFIG: i16 = 40;
-const INCOMPLETE: &str = "a restore is incomplete";
 
 /// The error code and message for a topic that is created from the backup.
 async fn refusal(raw: &mut RawClient, name: &str, source: &str) -> (i16, String) {

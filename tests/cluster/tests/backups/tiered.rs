@@ -14,11 +14,12 @@ use strom_cluster::{PATIENCE, librdkafka, until};
 use strom_testkit::{Cluster, ClusterBuilder};
 use tempfile::TempDir;
 
-use super::{BROKEN, RESTORED_ID, files, next_restore_point, single, url};
+use super::{BROKEN, INCOMPLETE, RESTORED_ID, files, next_restore_point, single, url};
 use crate::command_line::strom;
 
 const TOPIC: &str = "events";
 const RECORDS: usize = 60;
+const UPLOADED_MIN: usize = 20;
 /// Kafka's special timestamp for the first record on the leader's disk, and the first version that has it.
 const EARLIEST_LOCAL: i64 = -4;
 const LIST_OFFSETS_WITH_LOCAL: i16 = 8;
@@ -43,7 +44,8 @@ async fn keys(bootstrap: &str, group: &str) -> Vec<Option<String>> {
 async fn wait_for_short_local_log(cluster: &Cluster) {
     until("old records are only in the object store", || async {
         let mut raw = RawClient::connect(&cluster.bootstrap()).await;
-        (earliest_local(&mut raw, TOPIC).await > 20).then_some(())
+        let start = earliest_local(&mut raw, TOPIC).await;
+        (start > UPLOADED_MIN.try_into().unwrap()).then_some(())
     })
     .await;
 }
@@ -56,10 +58,8 @@ fn node(store: &TempDir) -> ClusterBuilder {
         .setting("log.retention.check.interval.ms", "100")
 }
 
-/// Creates the topic, and returns its keys once the old records have left the disk.
-async fn fill(cluster: &Cluster) -> Vec<Option<String>> {
-    let bootstrap = cluster.bootstrap();
-    let mut raw = RawClient::connect(&bootstrap).await;
+async fn create(cluster: &Cluster) {
+    let mut raw = RawClient::connect(&cluster.bootstrap()).await;
     let configs = [
         ("remote.storage.enable", "true"),
         ("segment.bytes", "1048576"),
@@ -67,6 +67,11 @@ async fn fill(cluster: &Cluster) -> Vec<Option<String>> {
         ("file.delete.delay.ms", "0"),
     ];
     create_topic(&mut raw, TOPIC, 1, &configs).await;
+}
+
+/// Returns the keys once the old records have left the disk.
+async fn fill(cluster: &Cluster) -> Vec<Option<String>> {
+    let bootstrap = cluster.bootstrap();
     let producer = librdkafka::producer(&bootstrap);
     let value = "v".repeat(100_000);
     for n in 0..RECORDS {
@@ -85,6 +90,7 @@ async fn fill(cluster: &Cluster) -> Vec<Option<String>> {
 async fn old_records_of_a_tiered_topic_do_not_return_to_the_disk() {
     let store = TempDir::new().unwrap();
     let mut old = node(&store).start().await;
+    create(&old).await;
     let expected = fill(&old).await;
     let time = next_restore_point(&old, &store).await;
     old.stop_all().await;
@@ -106,6 +112,42 @@ async fn old_records_of_a_tiered_topic_do_not_return_to_the_disk() {
     })
     .await;
     assert_eq!(keys(&new.bootstrap(), "after").await, expected);
+}
+
+/// The local log then has only the batch that skips the missing offsets. Its leader epoch must not contradict the segments.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_segments_stay_if_all_later_records_are_missing() {
+    let store = TempDir::new().unwrap();
+    let mut old = node(&store).start().await;
+    create(&old).await;
+    old.stop_all().await;
+    old.restart_all().await;
+    let expected = fill(&old).await;
+    let mut raw = RawClient::connect(&old.bootstrap()).await;
+    let first = list_offset(&mut raw, TOPIC, 0, -2).await;
+    assert!(first.leader_epoch > 0, "the restart raises the leader epoch");
+    let time = next_restore_point(&old, &store).await;
+    old.stop_all().await;
+    drop(old);
+    for file in files(&store, "increments") {
+        std::fs::remove_file(file).unwrap();
+    }
+
+    let new = node(&store)
+        .setting("strom.cluster.id", RESTORED_ID)
+        .allow_log("expiry are paused")
+        .allow_log(INCOMPLETE)
+        .setting("strom.restore.from", &url(&store))
+        .setting("strom.restore.time", &time)
+        .setting("strom.restore.allow.missing", "true")
+        .start()
+        .await;
+    wait_served(&mut RawClient::connect(&new.bootstrap()).await, TOPIC, 0).await;
+    let consumer = librdkafka::consumer(&new.bootstrap(), "restored");
+    consumer.subscribe(&[TOPIC]).unwrap();
+    let read = librdkafka::take(&consumer, UPLOADED_MIN).await;
+    let keys = Vec::from_iter(read.into_iter().map(|record| record.key));
+    assert_eq!(keys, expected[..UPLOADED_MIN]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -159,6 +201,7 @@ async fn a_transaction_that_commits_after_the_restore_point_is_aborted_in_all_se
 async fn a_disabled_backup_is_deleted_without_the_tiered_records() {
     let store = TempDir::new().unwrap();
     let mut cluster = node(&store).allow_log(BROKEN).start().await;
+    create(&cluster).await;
     let expected = fill(&cluster).await;
     next_restore_point(&cluster, &store).await;
     // The first segment is no longer on the disk, but a cache may have it.

@@ -7,9 +7,10 @@ use bytes::{Bytes, BytesMut};
 use strom_backup::PartitionEnd;
 use strom_backup_reader::{PartitionLog, PartitionLogs, StoredRecords};
 use strom_broker_core::append_backpressure::AppendBackpressure;
+use strom_broker_core::broker::Broker;
 use strom_log::{AppendError, FollowerAppend, Log, LogError, Mutation, ProducerState};
 use strom_records::{ControlMarker, MarkerKind, empty_batch, patch_in_place, with_copied_producers};
-use strom_tasks::{Clock, join};
+use strom_tasks::join;
 use strom_types::{LeaderEpoch, Offset, WallMs};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -19,7 +20,7 @@ use super::first_batch::starting_at;
 use super::gaps::{Gaps, batches_from};
 use super::losses::LossReporter;
 use super::open_transactions::open_transactions;
-use super::remote_segments::RemoteEnd;
+use super::remote_segments::{RemoteEnd, remote_epoch_before};
 use super::sources::{RestoreError, ranges};
 
 /// Pause before an append is repeated that the disk has refused.
@@ -34,7 +35,7 @@ pub(super) struct LogFilling {
     pub(super) log: Arc<Log>,
     /// No record may have a newer leader epoch.
     pub(super) epoch: LeaderEpoch,
-    pub(super) clock: Clock,
+    pub(super) broker: Broker,
     pub(super) backpressure: AppendBackpressure,
     pub(super) losses: LossReporter,
     /// Leaves out damaged records.
@@ -203,7 +204,7 @@ impl LogFilling {
         let batch = marker.build(producer.producer_id, producer.producer_epoch, self.time.0);
         let batch = batch.map_err(|error| AppendError::Invalid(error.to_string()))?;
         let base_offset = self.log.log_end_offset();
-        let records = patch_in_place(BytesMut::from(&batch[..]), base_offset, self.last_epoch());
+        let records = patch_in_place(BytesMut::from(&batch[..]), base_offset, self.last_epoch().await?);
         self.append(StoredRecords {
             records: records.map_err(|error| AppendError::Invalid(error.to_string()))?,
             base_offset,
@@ -212,8 +213,14 @@ impl LogFilling {
         .await
     }
 
-    fn last_epoch(&self) -> LeaderEpoch {
-        self.log.latest_epoch().max(LeaderEpoch(0))
+    /// The leader epoch for a batch that the restore creates. If it were older than the records in the object store, the
+    /// leader would remove those as diverged.
+    async fn last_epoch(&self) -> Result<LeaderEpoch, RestoreError> {
+        let (extent, mut epoch) = (self.log.extent(), self.log.latest_epoch());
+        if extent.start == extent.end && extent.start > self.log_start {
+            epoch = remote_epoch_before(&self.broker, self.log.id(), extent.start).await?;
+        }
+        Ok(epoch.max(LeaderEpoch(0)))
     }
 
     pub(super) async fn begin_at(&self, remote: RemoteEnd) -> Result<Offset, RestoreError> {
@@ -240,7 +247,7 @@ impl LogFilling {
             let (log, records) = (self.log.clone(), all.clone());
             let by = FollowerAppend {
                 leader_epoch: self.epoch,
-                now: self.clock.wall(),
+                now: self.broker.clock().wall(),
             };
             let append = move || log.append_as_follower(&records, by).map(drop);
             match join(spawn_blocking(append)).await {
@@ -266,7 +273,7 @@ impl LogFilling {
         while let length @ 1.. = log_end - self.log.log_end_offset() {
             let last_offset_delta = i32::try_from(length - 1).unwrap_or(i32::MAX);
             let base_offset = self.log.log_end_offset();
-            let gap = empty_batch(base_offset, last_offset_delta, self.last_epoch());
+            let gap = empty_batch(base_offset, last_offset_delta, self.last_epoch().await?);
             let gap = StoredRecords {
                 records: Bytes::copy_from_slice(&gap.encode()),
                 base_offset,

@@ -265,7 +265,7 @@ impl RestoreJob {
         LogFilling {
             log,
             epoch,
-            clock: broker.clock().clone(),
+            broker: broker.clone(),
             backpressure: self.backpressure(),
             losses: LossReporter {
                 broker: broker.clone(),

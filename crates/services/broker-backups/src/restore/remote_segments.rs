@@ -7,12 +7,15 @@ use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use strom_backup::{SegmentEnd, reusable_segments};
 use strom_backup_reader::{PartitionLog, PartitionLogs, read_footer};
+use strom_broker_core::broker::Broker;
+use strom_broker_core::remote_log::manifests::ManifestReader;
 use strom_grpc_client::RetrySafety;
 use strom_log::snapshot_stable_offset;
 use strom_metadata::SAFE_MODE_LEVEL;
 use strom_object_store::ObjectStore;
 use strom_proto::convert::topic_id_bytes;
 use strom_proto::v1;
+use strom_remote_log::epochs::epoch_at;
 use strom_remote_log::{
     Manifest, ManifestId, ManifestWitness, PartitionFolder, RemoteSegment, SegmentFooter,
 };
@@ -125,6 +128,37 @@ impl Restores {
         call.await?;
         Ok(())
     }
+}
+
+/// The leader epoch of the last record that the restore has put into the object store. An earlier attempt may have done
+/// that, so only the manifest has it.
+pub(super) async fn remote_epoch_before(
+    broker: &Broker,
+    key: TopicIdPartition,
+    local_start: Offset,
+) -> Result<LeaderEpoch, RestoreError> {
+    let storage = broker.context().remote_storage();
+    let storage = storage.ok_or(RestoreError::WithoutStore)?;
+    let reader = ManifestReader::new(storage.requests(), &storage.cluster_id, key);
+    match newest_manifest(broker, &reader).await? {
+        manifest if manifest.end() >= local_start => Ok(epoch_at(&manifest.leader_epochs, local_start - 1)),
+        _ => Err(RestoreError::Waiting(format!(
+            "{} lacks the newest manifest",
+            reader.folder.manifests()
+        ))),
+    }
+}
+
+/// The witness keeps a listing from hiding it.
+pub(super) async fn newest_manifest(
+    broker: &Broker,
+    reader: &ManifestReader,
+) -> Result<Manifest, RestoreError> {
+    let image = broker.metadata().image();
+    let witness = image.safeguards().witnesses.manifest(reader.partition);
+    let witness = witness.map(|witness| ManifestWitness::from(witness).id);
+    let manifest = reader.intact(witness).await.map_err(RestoreError::Waiting)?;
+    manifest.ok_or_else(|| RestoreError::Waiting(format!("{} is empty", reader.folder.manifests())))
 }
 
 /// Two brokers may restore the partition, if one was cut off. Both manifests begin with the same segments, and the longer

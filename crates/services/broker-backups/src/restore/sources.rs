@@ -61,6 +61,8 @@ pub(super) enum RestoreError {
          another name, which prefers other copies. To accept the loss, repeat the first command with --allow-missing"
     )]
     IncompleteTrash(String),
+    #[error("the broker has no strom.object.store.url")]
+    WithoutStore,
     #[error("this broker's replica of the original topic has not reached offset {0} yet")]
     SourceBehind(Offset),
     #[error(

@@ -14,8 +14,7 @@ use strom_object_store::Error as StoreError;
 use strom_proto::v1;
 use strom_records::{NO_TIMESTAMP, copied_producer_id, with_copied_producers};
 use strom_remote_log::{
-    IndexError, Manifest, ManifestWitness, SegmentId, SegmentIndexer, SegmentSlice, SegmentState, Upload,
-    UploadedSegment,
+    IndexError, Manifest, SegmentId, SegmentIndexer, SegmentSlice, SegmentState, Upload, UploadedSegment,
 };
 use strom_trash::Reason;
 use strom_types::{MetadataOffset, Offset, TopicIdPartition};
@@ -23,7 +22,7 @@ use strom_types::{MetadataOffset, Offset, TopicIdPartition};
 use super::Restores;
 use super::filling::LogFilling;
 use super::first_batch::starting_at;
-use super::remote_segments::manifest_id;
+use super::remote_segments::{manifest_id, newest_manifest};
 use super::sources::RestoreError;
 use super::trash_space::wait_for_room;
 
@@ -54,11 +53,8 @@ impl Restores {
         if log_end.max(offsets.start) >= offsets.end {
             return Ok(());
         }
-        let Some(storage) = self.broker.context().remote_storage() else {
-            return Err(RestoreError::Waiting(
-                "the broker has no strom.object.store.url".to_owned(),
-            ));
-        };
+        let storage = self.broker.context().remote_storage();
+        let storage = storage.ok_or(RestoreError::WithoutStore)?;
         let restore = ObjectRestore {
             restores: self,
             storage,
@@ -83,15 +79,8 @@ impl ObjectRestore<'_> {
         key: TopicIdPartition,
         offsets: Range<Offset>,
     ) -> Result<Vec<SegmentSlice>, RestoreError> {
+        let manifest = newest_manifest(&self.restores.broker, &self.source).await?;
         let image = self.restores.broker.metadata().image();
-        let witness = image.safeguards().witnesses.manifest(self.source.partition);
-        let witness = witness.map(|witness| ManifestWitness::from(witness).id);
-        let Some(manifest) = self.source.intact(witness).await.map_err(RestoreError::Waiting)? else {
-            return Err(RestoreError::Waiting(format!(
-                "{} is empty",
-                self.source.folder.manifests()
-            )));
-        };
         let trash = image
             .topic_restore(key.topic_id)
             .and_then(|restore| restore.trash.as_ref());
