@@ -23,7 +23,8 @@ const TOLD_AT_ONCE_BYTES: usize = 128 * 1024;
 /// Another thread is woken only to write at least this much.
 const PORTION_BYTES: u64 = 256 * 1024;
 
-/// Free space above the reserve at the last check, less what has been written since.
+/// Free space above twice the reserve at the last check, less what has been written since. Below that, each round measures,
+/// because the last result may lack a log that has entered the trash.
 #[derive(Clone, Copy)]
 struct Space {
     seen_at: Instant,
@@ -296,10 +297,8 @@ impl Writer {
         let (appended, queued) = (self.dir.appended_bytes(), self.dir.queued_bytes() as u64);
         let disk_reserve = self.dir.disk_reserve();
         let mut available = self.dir.storage.available_bytes();
-        if available
-            .as_ref()
-            .is_ok_and(|bytes| *bytes < disk_reserve.saturating_mul(2).saturating_add(queued))
-        {
+        let ample = disk_reserve.saturating_mul(2).saturating_add(queued);
+        if available.as_ref().is_ok_and(|bytes| *bytes < ample) {
             // A log that has just entered the trash counts as free space only once it is measured.
             self.dir.trash.measure();
             available = self.dir.storage.available_bytes();
@@ -315,7 +314,7 @@ impl Writer {
             seen_at: Instant::now(),
             room: available
                 .as_ref()
-                .map_or(u64::MAX, |available| available.saturating_sub(reserve)),
+                .map_or(u64::MAX, |available| available.saturating_sub(ample)),
         });
         match available {
             Ok(available) => self.dir.set_full(stalled || available < reserve),
