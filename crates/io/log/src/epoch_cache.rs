@@ -33,6 +33,13 @@ impl EpochCache {
             .map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
     }
 
+    /// The lowest epoch for a batch that fills a gap at `offset`. A log may begin with a gap, which has no epoch. With a
+    /// lower one than the records in the object store, a leader would remove those as diverged.
+    pub(crate) fn lowest_for_gap(&self, offset: Offset, log_start: Offset) -> LeaderEpoch {
+        let first = self.0.first().filter(|_| offset >= log_start);
+        first.map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
+    }
+
     /// Records that `epoch` begins at `start`, and drops entries that contradict this, since no record was ever written
     /// in those epochs. Returns whether anything has changed.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {

@@ -149,6 +149,29 @@ fn a_log_with_gaps_is_truncated_at_any_offset_and_continues_there() {
     }
 }
 
+/// The records before such a log may be in the object store, with epochs up to that of its first batch.
+#[test]
+fn skipped_damage_after_a_gap_at_the_start_gets_the_first_epoch() {
+    let disk = FaultStorage::default();
+    let (dir, _) = on(&disk, manual());
+    let log = dir.log(id(0), "t", small()).unwrap();
+    log.mutate(Mutation::RestartAt(10)).unwrap();
+    for first in (20..30).step_by(2) {
+        log.append_as_follower(&batch_of(first, first + 1, 5), follow(9))
+            .unwrap();
+        write_and_flush(&dir);
+    }
+    let path = root().join(id(0).to_string()).join(format!("{:020}.log", 10));
+    disk.rot(&path, HEADER_LEN + 1, 1);
+    let ranges = log.repair().find_exact_damage(10).unwrap();
+    skip_damage(&log, &SkipPlan::new(&log, ranges, Vec::new())).unwrap();
+    let filler = BatchHeader::parse(&read_all(&log, log.log_end_offset(), 1)[0].2).unwrap();
+    assert_eq!(
+        (filler.base_offset, filler.partition_leader_epoch),
+        (10, LeaderEpoch(5))
+    );
+}
+
 #[test]
 fn a_batch_that_claims_offsets_of_the_next_segment_is_damage() {
     let disk = FaultStorage::default();

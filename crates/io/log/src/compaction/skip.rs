@@ -239,15 +239,17 @@ impl SegmentRewrite<'_> {
                 || matches!(markers.get(&txn.last_offset), Some((_, MarkerKind::Abort)))
         });
         let epochs = self.pass.log.state.lock().epochs.clone();
+        let log_start = self.pass.log.log_start_offset();
         let mut ends = BTreeSet::from([lost.end]);
         ends.extend(epochs.entries().iter().map(|(_, start)| *start));
         ends.extend(markers.keys().flat_map(|offset| [*offset, *offset + 1]));
         ends.retain(|end| lost.start < *end && *end <= lost.end);
         let mut start = lost.start;
         for end in ends {
+            let lowest = epochs.lowest_for_gap(start, log_start).max(self.epoch);
             let batch = stand_in(
                 &(start..end),
-                epochs.epoch_at(start).max(self.epoch),
+                epochs.epoch_at(start).max(lowest),
                 markers.get(&start),
             );
             self.push(&batch.ok_or(SkipError::UnknownMarkers(start))?)?;
