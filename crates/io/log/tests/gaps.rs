@@ -127,9 +127,9 @@ fn a_log_with_gaps_is_truncated_at_any_offset_and_continues_there() {
             let holder = BATCHES
                 .iter()
                 .find(|(first, last)| (*first..=*last).contains(&to));
-            let end = holder.map_or(to, |(first, _)| *first);
+            let mut left: Vec<_> = BATCHES.into_iter().filter(|(_, last)| *last < to).collect();
+            let end = left.last().map_or(0, |_| holder.map_or(to, |(first, _)| *first));
             assert_eq!(log.truncate_to(to).unwrap(), end, "{what}");
-            let mut left: Vec<_> = BATCHES.into_iter().filter(|(_, last)| *last < end).collect();
             let last = left.last().map_or(0, |(_, last)| last + 1);
             if last < end {
                 // An empty batch fills the gap.
@@ -145,6 +145,26 @@ fn a_log_with_gaps_is_truncated_at_any_offset_and_continues_there() {
             write_and_flush(&dir);
             left.push((end, end));
             check(&opened(&disk.after_kill()).1, &left, end + 1, &what);
+        }
+    }
+}
+
+/// With an invented epoch, a leader would take the records in the object store for diverged.
+#[test]
+fn a_truncation_into_a_gap_at_the_start_leaves_no_epoch() {
+    for (start, to) in [(10, 10), (10, 15), (10, 21), (12, 12), (12, 15)] {
+        let disk = FaultStorage::default();
+        let (dir, log) = opened(&disk);
+        log.mutate(Mutation::RestartAt(10)).unwrap();
+        log.append_as_follower(&batch_of(20, 21, 5), follow(9)).unwrap();
+        write_and_flush(&dir);
+        log.mutate(Mutation::AdvanceStart(start)).unwrap();
+        assert_eq!(log.truncate_to(to).unwrap(), start);
+        write_and_flush(&dir);
+        let (_dir, reopened) = opened(&disk.after_kill());
+        for log in [log, reopened] {
+            assert_eq!((log.log_start_offset(), log.log_end_offset()), (start, start));
+            assert_eq!(log.epoch_entries().unwrap(), [], "from {start} to {to}");
         }
     }
 }

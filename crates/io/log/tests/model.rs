@@ -291,8 +291,14 @@ impl World {
                     .iter()
                     .find(|(_, last, _)| *last >= to)
                     .map_or(to, |(base, _, _)| *base);
-                let cut = if cut > to { to } else { cut.min(self.end) };
-                assert_eq!(self.log.truncate_to(to).unwrap(), cut);
+                let wanted = if cut > to { to } else { cut.min(self.end) };
+                let cut = self.log.truncate_to(to).unwrap();
+                // A gap at the start stays only if its epoch is known, perhaps from a batch below the log start.
+                let has_epoch = self.epochs.iter().any(|(_, start)| *start < wanted);
+                assert!(
+                    cut == wanted || (!has_epoch && cut == self.start.min(wanted)),
+                    "{cut} instead of {wanted}"
+                );
                 if cut < self.start {
                     return self.start_over(cut);
                 }

@@ -15,7 +15,7 @@ pub enum Mutation {
     /// Removes every batch that contains the offset or follows it, and every epoch that begins at the offset or later.
     /// The producer state becomes what it was at that offset. Epochs are removed even if the offset is at or past the
     /// log's end (KAFKA-10706). If the offset is below the log start, the log restarts empty at the offset, as in
-    /// Kafka. The outcome is the new log end.
+    /// Kafka. A gap at the start of the log, whose epoch is unknown, is removed too. The outcome is the new log end.
     TruncateTo(Offset),
     /// Drops everything and restarts the log, empty, at the offset. Used when the leader's log start lies past this
     /// log's end.

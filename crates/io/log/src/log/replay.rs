@@ -176,7 +176,7 @@ impl Replay<'_> {
         Ok(())
     }
 
-    /// The epoch of the last batch before a gap, or 0 if there is no gap or no such batch. It is read from batches,
+    /// The epoch of the last batch before a gap, or none if there is no gap or no such batch. It is read from batches,
     /// since the epoch cache does not reach below the log start.
     pub(super) fn epoch_before(
         &self,
@@ -184,7 +184,7 @@ impl Replay<'_> {
         gap: Range<Offset>,
     ) -> Result<LeaderEpoch, LogError> {
         if gap.is_empty() {
-            return Ok(LeaderEpoch(0));
+            return Ok(LeaderEpoch::NONE);
         }
         let mut epoch = None;
         let near = self.walk_start_before(state, gap.start)?;
@@ -198,7 +198,7 @@ impl Replay<'_> {
                 epoch = Some(header.partition_leader_epoch);
             })?;
         }
-        Ok(epoch.unwrap_or(LeaderEpoch(0)))
+        Ok(epoch.unwrap_or(LeaderEpoch::NONE))
     }
 
     /// Rebuilds the producer state as of `end`, from the newest good state before it and the batches in between. Also
