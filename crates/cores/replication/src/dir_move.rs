@@ -51,13 +51,19 @@ impl MovingLog {
         self.changes += 1;
         if let Some(cut) = cut {
             self.cuts = self.cuts.saturating_add(1);
-            // New records at these offsets are not the ones that were durable.
-            self.durable_limit = self.durable_limit.map(|durable_limit| durable_limit.min(cut));
+            self.forget_durable_from(cut);
         }
     }
 
-    pub fn end_change(&mut self) {
+    /// A truncation may have removed more than it was asked to, because a log removes whole batches.
+    pub fn end_change(&mut self, log_end: Offset) {
         self.changes = self.changes.saturating_sub(1);
+        self.forget_durable_from(log_end);
+    }
+
+    /// New records at these offsets are not the ones that were durable.
+    fn forget_durable_from(&mut self, offset: Offset) {
+        self.durable_limit = self.durable_limit.map(|durable_limit| durable_limit.min(offset));
     }
 
     /// The leader epoch for the copy. `None` while the log is being changed or cannot be copied.
@@ -307,7 +313,7 @@ mod tests {
             self.source.begin_change(Some(from));
             assert_eq!(self.source.epoch(), None, "the log is being truncated");
             self.log.truncate(from);
-            self.source.end_change();
+            self.source.end_change(from);
             (0..records).for_each(|value| self.log.append(LeaderEpoch(epoch), value));
         }
     }
@@ -362,7 +368,10 @@ mod tests {
         source.begin_change(Some(60));
         source.begin_change(Some(80));
         assert_eq!(source.durable_limit(), Some(60));
-        (0..3).for_each(|_| source.end_change());
+        for log_end in [100, 55, 55] {
+            source.end_change(log_end);
+        }
+        assert_eq!(source.durable_limit(), Some(55));
         source.copy_is_durable();
         assert_eq!(source.durable_limit(), None);
         assert!(source.epoch().is_some());

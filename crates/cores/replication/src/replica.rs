@@ -137,7 +137,11 @@ impl Replica {
             return;
         };
         match mutation {
-            LogMutation::Append { .. } | LogMutation::Truncate => {}
+            LogMutation::Append { .. } => {}
+            // A log removes whole batches, so it may end before the offset that was asked for.
+            LogMutation::Truncate => {
+                self.core.high_watermark = self.core.high_watermark.min(self.core.log.end)
+            }
             LogMutation::Restart => self.core.raise_high_watermark(self.core.log.start, effects),
             LogMutation::EpochStart { .. } => return,
         }

@@ -205,6 +205,23 @@ fn f4_only_an_unclean_election_allows_truncation_below_the_high_watermark() {
 }
 
 #[test]
+fn f4_the_high_watermark_follows_a_truncation_that_removes_more() {
+    let mut bench = following(&[(1, 4), (2, 2)]);
+    bench.apply(|p| {
+        p.unclean_epoch = Some(LeaderEpoch(3));
+        p.isr = vec![B2];
+    });
+    let mut heartbeat = reply(6, ReplyBody::Empty);
+    heartbeat.high_watermark = 5;
+    bench.step(Event::FetchReply(heartbeat));
+    let effects = bench.step(Event::FetchReply(reply(6, diverging(2, 1, 4))));
+    assert_eq!(effects, [Effect::TruncateTo { to: 4 }]);
+    bench.log.truncate(2);
+    bench.step(Event::LogMutated);
+    assert_eq!(bench.hw(), 2);
+}
+
+#[test]
 fn f2_a_log_that_starts_after_the_point_of_divergence_restarts_there() {
     let mut bench = following(&[(1, 4), (2, 2)]);
     let mut heartbeat = reply(6, ReplyBody::Empty);

@@ -157,7 +157,7 @@ impl Partition {
             }
             let mut inner = self.inner.lock();
             if delays_move(&done.mutation) {
-                inner.moving_log.end_change();
+                inner.moving_log.end_change(done.log.log_end_offset());
             }
             if let Mutation::AdvanceStart(_) = done.mutation {
                 done.log

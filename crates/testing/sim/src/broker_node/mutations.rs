@@ -71,7 +71,7 @@ impl BrokerNode {
         log.finish_mutation();
         partition.mutations.pop_front();
         if !matches!(mutation, Mutation::AdvanceStart(_)) {
-            partition.moving_log.end_change();
+            partition.moving_log.end_change(log.end());
         }
         if !partition.mutations.is_empty() {
             ctx.mutate(self.index, key);
