@@ -10,7 +10,6 @@ import pathlib
 import shutil
 import tarfile
 import tempfile
-import time
 
 from checks import equal, expect, wait_for
 from confluent_kafka import KafkaException
@@ -28,7 +27,7 @@ BACKUPS = ["remote.log.storage.system.enable=true", "strom.backup.enable=true", 
 class Archive:
     """An unpacked archive. One with a backup has the data directories in `data`, next to `bucket` and `moment`."""
 
-    def __init__(self, file, form, directory):
+    def __init__(self, file, binary, form, directory):
         self.name, self.form, self.directory = file.name.removesuffix(".tar.xz"), form, directory
         with tarfile.open(file) as tar:
             tar.extractall(directory)
@@ -38,7 +37,7 @@ class Archive:
         self.checks = [check for release in releases for check in CHECKS[release]]
         self.has_backup = "0.3" in releases
         self.bucket = f"file://{self.top}/bucket"
-        self.binary = servers.find_binary(True)
+        self.binary = binary
         self.registry = f"127.0.0.1:{ports.free_base_port()}" if "0.4" in releases else None
 
     def server(self, data, settings):
@@ -80,16 +79,6 @@ def has_all_leaders(stored):
         return None
 
 
-def run(results, name, check, *arguments):
-    """Puts an error on the line of its check, because ../run prints no other lines."""
-    began = time.monotonic()
-    try:
-        check(*arguments)
-        results.add("ok", name, time.monotonic() - began)
-    except Exception as error:  # noqa: BLE001 the remaining checks may show the cause
-        results.add("FAIL", name, time.monotonic() - began, f"{error!r} {getattr(error, 'stderr', None) or ''}")
-
-
 def check_server(archive, server, starts, checks, results):
     try:
         for added, start in enumerate(starts):
@@ -97,7 +86,7 @@ def check_server(archive, server, starts, checks, results):
             stored = Contents(archive.binary, server.bootstrap, archive.registry, added)
             wait_for("the leaders", lambda: has_all_leaders(stored), 2 * SECONDS)
             for check in checks:
-                run(results, f"{archive.name}: {start}: {check.__name__}", check, stored)
+                results.run(f"{archive.name}: {start}: {check.__name__}", check, stored)
             stored.close()
             server.stop()
         found = processes.faults(server.logs())
@@ -112,10 +101,10 @@ def check_archive(archive, results):
     if archive.has_backup:
         # This comes first, because the original adds restore points of the current version.
         of_backup = [check for check in checks if check not in NOT_IN_BACKUP.get(archive.release, ())]
-        run(results, f"{archive.name}: the restore", check_server, archive, archive.restored(), ["restored"], of_backup, results)
+        results.run(f"{archive.name}: the restore", check_server, archive, archive.restored(), ["restored"], of_backup, results)
         checks = [*checks, archive.restores_a_deleted_topic]
     starts = ["first start", "second start"]
-    run(results, f"{archive.name}: both starts", check_server, archive, archive.original(), starts, checks, results)
+    results.run(f"{archive.name}: both starts", check_server, archive, archive.original(), starts, checks, results)
 
 
 def main():
@@ -124,8 +113,9 @@ def main():
     parser.add_argument("--dir", help="directory for the unpacked data, which is kept")
     args = parser.parse_args()
     directory, results = pathlib.Path(args.dir or tempfile.mkdtemp(prefix="strom-released-")).resolve(), Results()
+    binary = servers.find_binary(True)
     for file in sorted(ARCHIVES.glob("*-standalone-*" if args.form == "standalone" else "*-cluster-*")):
-        check_archive(Archive(file, args.form, directory / file.name.removesuffix(".tar.xz")), results)
+        check_archive(Archive(file, binary, args.form, directory / file.name.removesuffix(".tar.xz")), results)
     if not args.dir and not results.counts["FAIL"]:
         shutil.rmtree(directory, ignore_errors=True)
     results.exit()
