@@ -140,7 +140,7 @@ impl Replica {
             LogMutation::Append { .. } => {}
             // A log removes whole batches, so it may end before the offset that was asked for.
             LogMutation::Truncate => {
-                self.core.high_watermark = self.core.high_watermark.min(self.core.log.end)
+                self.core.high_watermark = self.core.high_watermark.min(self.core.log.end);
             }
             LogMutation::Restart => self.core.raise_high_watermark(self.core.log.start, effects),
             LogMutation::EpochStart { .. } => return,

@@ -1,13 +1,31 @@
 //! Fills the gap that is left when a log is truncated to an offset that compaction has removed.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use strom_records::empty_batch;
 use strom_types::{LeaderEpoch, Offset};
 
 use super::truncation::Truncation;
 use super::{LogState, wall_now};
+use crate::error::LogError;
 
 impl Truncation<'_> {
+    /// The log's end after a truncation into this gap, and the leader epoch of the gap. A gap without a known epoch is
+    /// removed. With an invented one, a leader would remove the records in the object store as diverged.
+    pub(super) fn gap_to_fill(
+        &self,
+        state: &mut LogState,
+        gap: Range<Offset>,
+    ) -> Result<(Offset, LeaderEpoch), LogError> {
+        let first = gap.start.max(state.offsets.start).min(gap.end - 1);
+        let before = self.files.replay().epoch_before(state, gap.clone())?;
+        Ok(match before.max(state.epochs.epoch_at(first)) {
+            LeaderEpoch::NONE => (gap.start, LeaderEpoch::NONE),
+            epoch => (gap.end, epoch),
+        })
+    }
+
     /// Appends an empty batch up to `log_end` after a truncation into a gap, like the batches that compaction leaves.
     /// So a crash does not move the log's end, and offsets that once had records are not reused.
     pub(super) fn fill_gap(&self, state: &mut LogState, log_end: Offset, epoch: LeaderEpoch) {

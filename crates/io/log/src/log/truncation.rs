@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strom_locks::Mutex;
 use strom_records::BatchHeader;
-use strom_types::{LeaderEpoch, Offset};
+use strom_types::Offset;
 
 use super::epoch_file::StagedEpochFile;
 use super::kept_records::KeptRecords;
@@ -78,14 +78,7 @@ impl Truncation<'_> {
             });
         }
         let (end, gap_end) = self.position_of(state, offset)?;
-        let before_gap = self.files.replay().epoch_before(state, end.offset..gap_end)?;
-        let first_in_gap = end.offset.max(state.offsets.start).min(gap_end - 1);
-        let gap_epoch = before_gap.max(epochs.epoch_at(first_in_gap));
-        // An invented epoch would make a leader remove the records in the object store as diverged.
-        let log_end = match gap_epoch {
-            LeaderEpoch::NONE => end.offset,
-            _ => gap_end,
-        };
+        let (log_end, gap_epoch) = self.gap_to_fill(state, end.offset..gap_end)?;
         if log_end < state.offsets.start {
             // The log start lies inside the first batch or gap that is removed.
             return self.restart(state, gap_end.min(state.offsets.start));
