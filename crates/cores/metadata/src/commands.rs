@@ -186,22 +186,24 @@ pub enum Reply {
 
 impl Reply {
     /// Adds the index of the committed entry. It is also the epoch of a broker that the entry registered.
-    pub fn committed_at(&mut self, index: MetadataOffset) {
+    /// `image` has that entry.
+    pub fn committed_at(&mut self, index: MetadataOffset, image: &Image) {
         let offset = index.get();
+        let entry = (offset, image.position().map(Into::into));
         match self {
-            Reply::CreateTopics(reply) => reply.metadata_offset = offset,
-            Reply::DeleteTopics(reply) => reply.metadata_offset = offset,
-            Reply::CreatePartitions(reply) => reply.metadata_offset = offset,
-            Reply::AlterConfigs(reply) => reply.metadata_offset = offset,
-            Reply::ElectLeaders(reply) => reply.metadata_offset = offset,
-            Reply::AlterPartitionReassignments(reply) => reply.metadata_offset = offset,
+            Reply::CreateTopics(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::DeleteTopics(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::CreatePartitions(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::AlterConfigs(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::ElectLeaders(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::AlterPartitionReassignments(reply) => (reply.metadata_offset, reply.position) = entry,
             Reply::RegisterGateway(reply) => reply.metadata_offset = offset,
-            Reply::CreateAcls(reply) => reply.metadata_offset = offset,
-            Reply::DeleteAcls(reply) => reply.metadata_offset = offset,
-            Reply::AlterUserScramCredentials(reply) => reply.metadata_offset = offset,
-            Reply::AlterClientQuotas(reply) => reply.metadata_offset = offset,
-            Reply::DelegationToken(reply) => reply.metadata_offset = offset,
-            Reply::Change(reply) => reply.metadata_offset = offset,
+            Reply::CreateAcls(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::DeleteAcls(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::AlterUserScramCredentials(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::AlterClientQuotas(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::DelegationToken(reply) => (reply.metadata_offset, reply.position) = entry,
+            Reply::Change(reply) => (reply.metadata_offset, reply.position) = entry,
             Reply::RegisterBroker(reply) if reply.broker_epoch == register_broker::PENDING_EPOCH => {
                 reply.broker_epoch = i64::try_from(offset).unwrap_or(i64::MAX);
             }

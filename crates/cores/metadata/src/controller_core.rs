@@ -266,7 +266,7 @@ impl ControllerCore {
             .flatten()
             .filter_map(|(request, reply)| {
                 let reply = reply.map(|mut reply| {
-                    reply.committed_at(index);
+                    reply.committed_at(index, image);
                     reply
                 });
                 request.map(|request| Answer { request, reply })

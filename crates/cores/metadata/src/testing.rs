@@ -168,7 +168,7 @@ impl World {
             self.sessions.follow(&self.image, self.now);
         }
         outcome.reply.map(|mut reply| {
-            reply.committed_at(self.image.index);
+            reply.committed_at(self.image.index, &self.image);
             reply
         })
     }

@@ -40,7 +40,7 @@ pub(super) fn create(
     }
     Ok(Reply::CreateAcls(v1::CreateAclsReply {
         results,
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 
@@ -139,7 +139,7 @@ pub(super) fn delete(
     }
     Ok(Reply::DeleteAcls(v1::DeleteAclsReply {
         results,
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 

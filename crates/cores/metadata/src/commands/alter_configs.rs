@@ -60,7 +60,7 @@ pub(super) fn alter_configs(
     }
     Ok(Reply::AlterConfigs(v1::AlterConfigsReply {
         results,
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 

@@ -43,7 +43,7 @@ pub(super) fn alter_partition_reassignments(
     Ok(Reply::AlterPartitionReassignments(
         v1::AlterPartitionReassignmentsReply {
             results,
-            metadata_offset: 0,
+            ..Default::default()
         },
     ))
 }

@@ -42,7 +42,7 @@ pub(super) fn alter(
     }
     Ok(Reply::AlterClientQuotas(v1::AlterClientQuotasReply {
         results,
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 

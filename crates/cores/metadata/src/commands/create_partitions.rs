@@ -59,7 +59,7 @@ pub(super) fn create_partitions(
     }
     Ok(Reply::CreatePartitions(v1::CreatePartitionsReply {
         results,
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 

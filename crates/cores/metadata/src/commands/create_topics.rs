@@ -94,7 +94,7 @@ fn create(
     }
     Ok(Reply::CreateTopics(v1::CreateTopicsReply {
         results,
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 

@@ -33,7 +33,7 @@ pub(super) fn change(
     }?;
     Ok(Reply::DelegationToken(v1::DelegationTokenReply {
         token: Some(token_record(&token)),
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 

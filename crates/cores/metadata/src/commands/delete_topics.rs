@@ -63,7 +63,7 @@ pub(super) fn delete_topics(
     trash::add_topics(builder, &base, &defaults, context.wall, named_times.into_keys())?;
     Ok(Reply::DeleteTopics(v1::DeleteTopicsReply {
         results,
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 

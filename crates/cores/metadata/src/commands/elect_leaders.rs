@@ -61,7 +61,7 @@ pub(super) fn elect_leaders(
     }
     Ok(Reply::ElectLeaders(v1::ElectLeadersReply {
         results,
-        metadata_offset: 0,
+        ..Default::default()
     }))
 }
 

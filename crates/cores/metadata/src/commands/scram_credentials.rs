@@ -53,7 +53,7 @@ pub(super) fn alter(
     Ok(Reply::AlterUserScramCredentials(
         v1::AlterUserScramCredentialsReply {
             results,
-            metadata_offset: 0,
+            ..Default::default()
         },
     ))
 }

@@ -189,7 +189,7 @@ impl ControllerCore {
         }
         if work.entries.is_empty() {
             if let Ok(reply) = &mut reply {
-                reply.committed_at(self.image.index);
+                reply.committed_at(self.image.index, &self.image);
             }
             next.answers
                 .extend(request.map(|request| Answer { request, reply }));

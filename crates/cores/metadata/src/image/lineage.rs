@@ -49,7 +49,8 @@ impl Lineage {
         self.last.is_some() && seen.index >= self.first_index
     }
 
-    pub(super) fn lacks(&self, seen: MetadataPosition) -> bool {
+    /// Whether the entry is known to belong to another history. This one must have reached the entry's index.
+    pub fn lacks(&self, seen: MetadataPosition) -> bool {
         // The entry may be newer than this image, but the active controller has written it.
         let is_former = self.last.is_some_and(|last| last.leadership != seen.leadership);
         let includes = |end: &MetadataPosition| end.leadership == seen.leadership && seen.index <= end.index;

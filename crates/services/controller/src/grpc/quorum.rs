@@ -74,8 +74,11 @@ impl Service {
         };
         info!(?change, "changing the quorum");
         self.carry_out(change, limit).await?;
-        let metadata_offset = self.inner.log.image().index.get();
-        Ok(v1::ChangeReply { metadata_offset })
+        let image = self.inner.log.image();
+        Ok(v1::ChangeReply {
+            metadata_offset: image.index.get(),
+            position: image.position().map(Into::into),
+        })
     }
 
     async fn transfer(&self, node: NodeId, limit: Duration) -> Result<(), Status> {

@@ -12,7 +12,7 @@ use strom_proto::convert::error_code;
 use strom_proto::v1::controller_client::ControllerClient;
 use strom_proto::v1::security_client::SecurityClient;
 use strom_proto::v1::{self, ServiceError};
-use strom_types::{BrokerId, ErrorCode, MetadataOffset};
+use strom_types::{BrokerId, ErrorCode, MetadataOffset, MetadataPosition};
 use tokio::time::{Instant, timeout};
 use tonic::{Response, Status};
 
@@ -117,6 +117,7 @@ impl From<ErrorCode> for ApiError {
 pub(super) trait CommittedReply {
     /// The metadata offset from which on the change is visible.
     fn metadata_offset(&self) -> u64;
+    fn position(&self) -> Option<MetadataPosition>;
 }
 
 macro_rules! committed_replies {
@@ -124,6 +125,10 @@ macro_rules! committed_replies {
         impl CommittedReply for v1::$reply {
             fn metadata_offset(&self) -> u64 {
                 self.metadata_offset
+            }
+
+            fn position(&self) -> Option<MetadataPosition> {
+                self.position.map(Into::into)
             }
         }
     )+};
@@ -177,10 +182,8 @@ where
     R: Future<Output = Result<Response<A>, Status>> + Send,
 {
     let controller = call.gateway.controller();
-    let change = async {
-        let reply = controller.call(deadline.left(), safety, request, send).await;
-        await_change(call, deadline, reply).await
-    };
+    let reply = controller.call(deadline.left(), safety, request, send);
+    let change = await_change(call, deadline, reply);
     timed_call(Service::Controller, call.gateway.clock(), change).await
 }
 
@@ -199,21 +202,31 @@ where
     R: Future<Output = Result<Response<A>, Status>> + Send,
 {
     let controller = call.gateway.controller();
-    let change = async {
-        let reply = controller.call_security(deadline.left(), safety, request, send);
-        await_change(call, deadline, reply.await).await
-    };
+    let reply = controller.call_security(deadline.left(), safety, request, send);
+    let change = await_change(call, deadline, reply);
     timed_call(Service::Controller, call.gateway.clock(), change).await
 }
 
 async fn await_change<A: CommittedReply>(
     call: &Call,
     deadline: Deadline,
-    reply: Result<A, CallError>,
+    reply: impl Future<Output = Result<A, CallError>>,
 ) -> Result<CommittedChange<A>, ApiError> {
-    let reply = reply.map_err(|error| ApiError::of_call(&error))?;
-    let is_visible = await_index(call, deadline, reply.metadata_offset()).await;
-    Ok(CommittedChange { reply, is_visible })
+    let seen = call.gateway.metadata().peek().position();
+    let reply = reply.await.map_err(|error| ApiError::of_call(&error))?;
+    let changed = reply.position();
+    let index = changed.map_or(reply.metadata_offset(), |changed| changed.index.get());
+    let is_visible = await_index(call, deadline, index).await;
+    // Controllers on old disks accept changes until a broker reports newer metadata. A recovery then undoes them. This
+    // gateway may have taken over their history during the wait.
+    let image = call.gateway.metadata().image();
+    let lineage = &image.safeguards().lineage;
+    let is_of_old_disks = changed.is_some_and(|changed| lineage.lacks(changed))
+        || seen.is_some_and(|seen| lineage.contradicts(seen));
+    match is_visible && is_of_old_disks {
+        true => Err(ApiError::timed_out()),
+        false => Ok(CommittedChange { reply, is_visible }),
+    }
 }
 
 /// Sends the valid items, and merges their results with the errors of the invalid ones in the original order. Items

@@ -81,6 +81,16 @@ fn rolled_back() -> (Node, Option<MetadataPosition>) {
 }
 
 #[test]
+fn a_reply_names_the_position_of_its_change() {
+    let mut node = cluster();
+    node.create("new", 7, &[1]);
+    let Ok(Reply::CreateTopics(reply)) = node.commit_all(0).remove(0).reply else {
+        panic!("the topic is created");
+    };
+    assert_eq!(reply.position, Some(node.image.position().unwrap().into()));
+}
+
+#[test]
 fn a_broker_that_has_seen_lost_entries_cannot_register() {
     let (mut node, lost) = rolled_back();
     assert_eq!(register(&mut node, lost), Err(ErrorCode::PolicyViolation as i32));

@@ -118,6 +118,22 @@ async fn a_change_that_is_not_visible_in_time_is_a_timeout() {
 }
 
 #[tokio::test]
+async fn a_change_by_controllers_on_old_disks_is_a_timeout() {
+    // The change is the second entry after the copy, so its index lies after, at or before the gateway's.
+    for (lost_entries, code) in [(0, 0), (1, 7), (2, 7), (3, 7)] {
+        let cluster = Cluster::with_topics().await.at_level(10).await;
+        cluster.wait_for(cluster.controller.begin_leadership(1)).await;
+        let copy = Box::new(cluster.controller.image());
+        for _ in 0..lost_entries {
+            cluster.wait_for(cluster.controller.commit(Vec::new())).await;
+        }
+        cluster.controller.fail_next(Fault::OldCopy(copy));
+        let response = cluster.send(7, &create(&["new"])).await;
+        assert_eq!(created(&response), [("new", code)], "{lost_entries}");
+    }
+}
+
+#[tokio::test]
 async fn a_failed_call_fails_each_item() {
     let cluster = Cluster::with_topics().await;
     for (code, expected) in [

@@ -27,6 +27,8 @@ pub(super) enum Fault {
     Refuse(Status),
     /// The change is made, but the reply is lost.
     LoseAnswer,
+    /// The controllers return to this copy of the metadata, and then make the change.
+    OldCopy(Box<Image>),
 }
 
 struct State {
@@ -65,7 +67,7 @@ impl FakeController {
         let batch = v1::MetadataBatch {
             records,
             timestamp_ms: 0,
-            previous: None,
+            previous: state.image.position().map(Into::into),
         };
         state.image.apply(index, &batch).unwrap();
         if !state.feed_held {
@@ -78,6 +80,11 @@ impl FakeController {
             state.feeds.retain(|feed| feed.send(Ok(delta.clone())).is_ok());
         }
         index
+    }
+
+    pub(super) fn begin_leadership(&self, id: u64) -> MetadataOffset {
+        let record = v1::metadata_record::Record::Leadership(v1::LeadershipRecord { id });
+        self.commit(vec![v1::MetadataRecord { record: Some(record) }])
     }
 
     pub(super) fn image(&self) -> Image {
@@ -113,6 +120,10 @@ impl FakeController {
         if let Some(Fault::Refuse(status)) = fault {
             return Err(status);
         }
+        if let Some(Fault::OldCopy(image)) = &fault {
+            self.state.lock().image = Image::clone(image);
+            self.begin_leadership(u64::MAX);
+        }
         let image = self.image();
         let mut sessions = BrokerSessions::new(Duration::from_secs(9));
         sessions.follow(&image, Mono(0));
@@ -130,7 +141,7 @@ impl FakeController {
         } else {
             self.commit(outcome.records)
         };
-        reply.committed_at(index);
+        reply.committed_at(index, &self.image());
         match fault {
             Some(Fault::LoseAnswer) => Err(Status::unavailable("connection lost")),
             _ => Ok(reply),
